@@ -6,4 +6,26 @@ package compat
 // the next release begins.
 
 // removedNames has the names that are gone, by their kind in [TestNamesStay].
-var removedNames = map[string][]string{}
+var removedNames = map[string][]string{
+	"commands": {
+		"skein dev --filter-params", "skein serve --filter-params",
+		"skein dev --strict", "skein serve --strict", // only hidden, unless their value is false
+	},
+	"options": {
+		"skein-edge `--filter-params` | `SKEIN_FILTER_PARAMS` | `filter_params`",
+		"skein dev `--filter-params` | `SKEIN_FILTER_PARAMS` | `filter_params`",
+		"skein serve `--filter-params` | `SKEIN_FILTER_PARAMS` | `filter_params`",
+		"`mounts` `filter_params`",
+
+		"skein dev `--strict` | `SKEIN_STRICT` | `strict`",
+		"skein serve `--strict` | `SKEIN_STRICT` | `strict`",
+		"skein-edge `--strict` | `SKEIN_STRICT` | `strict`",
+		"skein-router `--strict` | `SKEIN_STRICT` | `strict`",
+	},
+}
+
+// rejectedLines has the lines of the last release's default configuration that a file must no longer have. The test in
+// omitted_rules_test.go has strict: false, and the rules that a file must state.
+var rejectedLines = []string{
+	`filter_params: ["password", "secret", "token", "apikey"]`,
+}

@@ -23,7 +23,7 @@ import (
 // omittingFile is a configuration that the last release accepts, although it leaves rules out.
 type omittingFile struct {
 	text      string
-	omissions []string // the beginnings of the lines that check must print
+	omissions []string // that check must print
 	corrected func(printed string) string
 
 	query   string   // with which clients connect
@@ -38,6 +38,8 @@ func withoutRules(t *testing.T) omittingFile {
 
 	return omittingFile{
 		text: common + `
+strict: false
+filter_params: [password, token, pin]
 namespaces:
   - {topics: "verify:*", history: {size: 1000, ttl: 1h}}
   - {topics: "room:*", presence: {key: params.user_id}}
@@ -48,6 +50,7 @@ namespaces:
 			`namespace "verify:*": join`, `namespace "verify:*": push`, `namespace "room:*": join`,
 			`namespace "room:*": push`, `namespace "news:*": join`, `namespace "user:{sub}": push`,
 			"supabase: a namespace", "connect: the rule", "token-audience: the list", "api-keys: the list",
+			"cannot be turned off", "no longer exists",
 		},
 		corrected: func(string) string {
 			return common + `
@@ -105,7 +108,9 @@ func upgradeByTheSteps(t *testing.T, file omittingFile) {
 			t.Fatalf("check has exited with %d, want 2 and %q:\n%s", status, omission, printed)
 		}
 	}
-	f.rewrite(t, file.corrected(printed))
+
+	// Today's programs need no such line. It makes the last release read the responses of handlers as they do.
+	f.rewrite(t, "strict: true\n"+file.corrected(printed))
 	if printed, status := f.check(t); status != 0 {
 		t.Fatalf("check rejects the corrected file:\n%s", printed)
 	}
