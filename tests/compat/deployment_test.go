@@ -89,6 +89,10 @@ func TestDeploymentOutlastsAnUpgradeAndItsRollback(t *testing.T) {
 	blueAddress, greenAddress := address(), address()
 	startEdge("blue", blueAddress)
 	connect(blueAddress, 20)
+	process.Eventually(t, process.Patience, "blue has run alone for long enough to be chosen", func() bool {
+		out, _ := skein(released, "rebalance status --output json")
+		return strings.Contains(out, `"chosen": "blue"`)
+	})
 	green := startEdge("green", greenAddress)
 	greenWaits("in the release", 0)
 
