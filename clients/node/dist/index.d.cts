@@ -192,7 +192,7 @@ export class Client {
   /** Returns the number of presences, and of their different keys, for at most 1,000 topics. */
   countPresences(topics: string[]): Promise<{ topic: string; presences: number; keys: number }[]>;
 
-  /** Returns those of at most 1,000 keys that are in the presence list of any topic. With events for backends, users with a socket count too. */
+  /** Returns those of at most 1,000 keys that are verified, and in the presence list of any topic. With events for backends, users with a socket count too. */
   online(keys: string[]): Promise<string[]>;
 
   /** Returns the presences of a topic, and then each change. After an interruption, it returns the complete list again. */
