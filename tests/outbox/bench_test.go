@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // postOneByOne is the worker that an application would write: it posts a row, and deletes it.

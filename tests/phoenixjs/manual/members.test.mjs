@@ -10,6 +10,7 @@ import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 const config = `
+connect: token
 token_keys: ${keyFile}
 api_keys: []
 namespaces:
