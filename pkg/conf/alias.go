@@ -30,19 +30,9 @@ var formerNames = map[string]string{ //nolint:gochecknoglobals // a constant tab
 	"users":        "people",
 }
 
-// removedOptions says why each deleted option is needless, by its YAML key.
-var removedOptions = map[string]string{ //nolint:gochecknoglobals // a constant table
-	"filter_params": "logs have only the names of connection parameters",
-}
-
-// removal explains an option that no longer exists. It returns "" for all other names.
-func removal(name string) string {
-	why, removed := removedOptions[snake(strings.ToLower(name))]
-	if !removed {
-		return ""
-	}
-	return "no longer exists, because " + why
-}
+// onlyForPreviousRelease reports whether an option is accepted and ignored, because a process of 0.14.0 that shares the
+// file or the variables needs it. Without filter_params, that process would log the values that it has hidden.
+func onlyForPreviousRelease(name string) bool { return snake(strings.ToLower(name)) == "filter_params" }
 
 // allNames returns the name of an option, followed by its former name if it has one.
 func allNames(name string) []string {

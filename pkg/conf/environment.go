@@ -52,8 +52,7 @@ func (s Source) unknownVariables(opts []*option) []Warning {
 		case value == "":
 		case !ours:
 			warnings = append(warnings, misspelledOTel(variable)...)
-		case removal(name) != "": // A process of an earlier release may share the environment.
-			warnings = append(warnings, Warning{Option: variable, Text: removal(name), Fix: "Remove it.", Minor: true})
+		case onlyForPreviousRelease(name):
 		case meant != "":
 			_, given := s.lookup(meant)
 			missing := given == "" && slices.Contains(own, meant)

@@ -147,8 +147,7 @@ func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 			r.problem(key, "%q takes a mapping with the keys %s", name, strings.Join(r.keysBelow(full), ", "))
 		case key.Tag == "!!merge":
 			r.problem(key, "merging with << is not supported; repeat the keys, or use an alias for a whole value")
-		case !known && removal(full) != "":
-			r.problem(key, "%q %s; remove it", name, removal(full))
+		case onlyForPreviousRelease(full):
 		case !known:
 			suggestion := suggest("", strings.ToLower(full), r.names)
 			r.problem(key, "unknown key %q%s", shown+unknownKey(key.Value, suggestion != ""), suggestion)

@@ -86,8 +86,7 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		switch {
 		case f != nil:
 			known = append(known, arg)
-		case removal(name) != "":
-			problems = append(problems, fmt.Sprintf("--%s %s; remove it", name, removal(name)))
+		case onlyForPreviousRelease(name):
 		default:
 			problems = append(problems, fmt.Sprintf("unknown flag --%s%s", name, explainFlag(fs, name)))
 		}

@@ -131,21 +131,15 @@ func TestFormerNames(t *testing.T) {
 	}
 }
 
-func TestARemovedOptionSaysToRemoveIt(t *testing.T) {
-	const why = "no longer exists, because logs have only the names of connection parameters"
-	for in, name := range map[string]string{
-		"filter_params: [pin]\n":            `f:1: "filter_params"`,
-		"spaces:\n- filter-params: [pin]\n": `f:2: "spaces[0].filter-params"`,
-		"--filter-params=pin":               "--filter-params",
+func TestAnOptionOfThePreviousReleaseIsIgnored(t *testing.T) {
+	for _, in := range []string{
+		"filter_params: [pin]\nratio: 1\n", "spaces:\n- filter-params: [pin]\n",
+		"--filter-params=pin", "SKEIN_FILTER_PARAMS=pin",
 	} {
-		if _, err := loadTyped(t, in); !strings.Contains(fmt.Sprint(err), name+" "+why+"; remove it") {
-			t.Errorf("%q: got %v", in, err)
+		cfg, err := loadTyped(t, in)
+		if warnings := Warnings(cfg); err != nil || len(warnings) > 0 {
+			t.Errorf("%q: got %v and the warnings %v", in, err, warnings)
 		}
-	}
-
-	cfg, err := loadTyped(t, "SKEIN_FILTER_PARAMS=pin")
-	if got := fmt.Sprint(Warnings(cfg)); err != nil || got != "[SKEIN_FILTER_PARAMS: "+why+". Remove it.]" {
-		t.Errorf("got %v and the warnings %s", err, got)
 	}
 }
 

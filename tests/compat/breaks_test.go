@@ -8,7 +8,7 @@ package compat
 // removedNames has the names that are gone, by their kind in [TestNamesStay].
 var removedNames = map[string][]string{
 	"commands": {
-		"skein dev --filter-params", "skein serve --filter-params",
+		"skein dev --filter-params", "skein serve --filter-params", // hidden, and without effect
 		"skein dev --strict", "skein serve --strict", // only hidden, unless their value is false
 	},
 	"options": {
@@ -22,10 +22,4 @@ var removedNames = map[string][]string{
 		"skein-edge `--strict` | `SKEIN_STRICT` | `strict`",
 		"skein-router `--strict` | `SKEIN_STRICT` | `strict`",
 	},
-}
-
-// rejectedLines has the lines of the last release's default configuration that a file must no longer have. The test in
-// omitted_rules_test.go has strict: false, and the rules that a file must state.
-var rejectedLines = []string{
-	`filter_params: ["password", "secret", "token", "apikey"]`,
 }

@@ -50,10 +50,11 @@ namespaces:
 			`namespace "verify:*": join`, `namespace "verify:*": push`, `namespace "room:*": join`,
 			`namespace "room:*": push`, `namespace "news:*": join`, `namespace "user:{sub}": push`,
 			"supabase: a namespace", "connect: the rule", "token-audience: the list", "api-keys: the list",
-			"cannot be turned off", "no longer exists",
+			"cannot be turned off",
 		},
 		corrected: func(string) string {
 			return common + `
+filter_params: [password, token, pin]
 token_audience: "*"
 connect: open
 api_keys: []

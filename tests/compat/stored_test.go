@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -134,9 +133,8 @@ func TestConfigurationsOfTheReleaseLoad(t *testing.T) {
 	t.Parallel()
 	released := lastRelease(t)
 	for _, service := range []string{"edge", "router", "presence", "dev"} {
-		lines := strings.Split(run(t, released+"/skein", "config", "show", service), "\n")
-		lines = slices.DeleteFunc(lines, func(line string) bool { return slices.Contains(rejectedLines, line) })
-		run(t, current(t)+"/skein", "config", "show", service, "--config", configFile(t, strings.Join(lines, "\n")))
+		text := run(t, released+"/skein", "config", "show", service)
+		run(t, current(t)+"/skein", "config", "show", service, "--config", configFile(t, text))
 	}
 }
 
