@@ -15,10 +15,8 @@ func YAML(cfg Config) string {
 	if l, ok := cfg.(warned); ok {
 		given = l.loaded().given
 	}
-	return document(cfg, func(o *option) bool { return o.mustBeStated() && !slices.Contains(given, o.name) })
-}
+	undecided := func(o *option) bool { return o.mustBeStated() && !slices.Contains(given, o.name) }
 
-func document(cfg Config, undecided func(*option) bool) string {
 	var b strings.Builder
 	for i, o := range slices.DeleteFunc(options(cfg), (*option).isAlwaysOn) {
 		if i > 0 {
@@ -37,11 +35,10 @@ func document(cfg Config, undecided func(*option) bool) string {
 	return b.String()
 }
 
-// Values returns the keys and values of [YAML] with all defaults, for output in another format.
+// Values returns the keys and values of [YAML], for output in another format.
 func Values(cfg Config) (map[string]any, error) {
 	values := map[string]any{}
-	whole := document(cfg, func(*option) bool { return false })
-	if err := yaml.Unmarshal([]byte(whole), &values); err != nil {
+	if err := yaml.Unmarshal([]byte(YAML(cfg)), &values); err != nil {
 		return nil, fmt.Errorf("read the configuration back: %w", err)
 	}
 	return values, nil

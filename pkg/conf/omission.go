@@ -1,8 +1,8 @@
 package conf
 
 import (
+	"regexp"
 	"slices"
-	"strings"
 )
 
 // Omission is a decision about access that a configuration leaves out. No default can make it: one that opens would
@@ -23,6 +23,9 @@ func (o Omission) Error() string {
 // It returns false if they could not be read, and for a configuration that [Load] has not filled.
 func (l *Loaded) Omits(option string) bool { return slices.Contains(l.omitted, option) }
 
+// blankValue matches a flag or a variable that has only white space and YAML comments.
+var blankValue = regexp.MustCompile(`^(\s|#.*)*$`)
+
 // omitted returns the names of the options with the tag stated:"true" that no source states. An invalid value counts
 // as stated, because it has an error of its own.
 func omitted(opts []*option, src Source, file *fileReader, flagged func(*option) bool) (names []string) {
@@ -30,12 +33,12 @@ func omitted(opts []*option, src Source, file *fileReader, flagged func(*option)
 		_, variable := src.lookup(o.name)
 		stated := file.seen[o.key] != 0
 
-		// A blank flag or variable overrides the file, but it is usually an unset variable of a script.
+		// A blank flag or variable overrides the file, but it is usually a mistake in a script or a template.
 		switch {
 		case flagged(o):
 			stated = !o.blankFlag
 		case variable != "":
-			stated = strings.TrimSpace(variable) != ""
+			stated = !blankValue.MatchString(variable)
 		}
 
 		if o.mustBeStated() && !stated {

@@ -31,7 +31,7 @@ type option struct {
 	column bool          // belongs to an element of a table
 	given  bool          // set by a flag; later values are then appended to a list
 
-	blankFlag bool // its flags have only white space as their values
+	blankFlag bool // its flags have no value but white space or comments
 
 	explicit reflect.Value // the field that the tag explicit names, if any
 	included bool          // comes from the configuration of another program
@@ -121,7 +121,7 @@ func (o *option) Set(text string) error {
 		fresh = reflect.AppendSlice(o.field, fresh)
 	}
 	o.store(fresh)
-	o.blankFlag = strings.TrimSpace(text) == "" && (o.blankFlag || !o.given)
+	o.blankFlag = blankValue.MatchString(text) && (o.blankFlag || !o.given)
 	o.given = true
 	return nil
 }
