@@ -3417,7 +3417,7 @@ var IdentityState = class {
     return onlyEdgeCanTell && !hasHints && Boolean(this.current.wasOffline);
   }
   isStillLoggedIn(login) {
-    if (this.logins.isOver || this.hasLostLogin) return false;
+    if (this.logins.isOver || this.hasLostLogin || this.admission.wasRefused) return false;
     return this.compare(login) === "same";
   }
   mustForget(login) {

@@ -173,6 +173,11 @@ for (const [name, useLive] of Object.entries(hooks)) {
       "a refusal": [{ expectedUser: "ada", onError() {} }, (page, show) => {
         return page.logIn("bob").then(() => act(async () => show()));
       }],
+      "a refusal by the connect handler": [{ expectedUser: "ada", onError() {} }, async (page, show) => {
+        await act(async () => page.drop(4403, '{"reason":"no session"}'));
+        page.isDown = true;
+        await act(async () => show());
+      }],
       "a disconnect in the same task": [{}, (page, show) => act(async () => (page.client.disconnect(), show()))],
       "a close in the same task": [{ expectedUser: "ada" }, (page, show) => {
         return act(async () => (void page.client.close(), show()));

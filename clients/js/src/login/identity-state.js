@@ -175,7 +175,7 @@ export class IdentityState {
    * @type {(login: Login) => boolean}
    */
   isStillLoggedIn(login) {
-    if (this.logins.isOver || this.hasLostLogin) return false;
+    if (this.logins.isOver || this.hasLostLogin || this.admission.wasRefused) return false;
     return this.compare(login) === "same";
   }
 
