@@ -231,11 +231,11 @@ for (const framework of [django, rails]) {
     sh(`createdb ${name}\n${configure}`);
     writeFileSync("skein.yaml", rules);
     writeFileSync("index.html", page());
-    const [address, other, ...ports] = await addresses(6);
+    const [address, other, ...ports] = await addresses(7);
     const app = framework(address);
     app.create();
     t.after(start(app.command));
-    const listeners = ["grpc", "admin", "presence-grpc", "dashboard"].map((flag, i) => `--${flag} ${ports[i]}`);
+    const listeners = ["grpc", "http", "admin", "presence-grpc", "dashboard"].map((flag, i) => `--${flag} ${ports[i]}`);
     const skein = `${serve.trim().replace("localhost/app", `/${name}`)} --listen ${host}:4000 ${listeners.join(" ")}`;
     let stopSkein = start(skein);
     t.after(() => stopSkein());
