@@ -17,7 +17,7 @@ x-namespaces: &namespaces
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///backend:50051", presence: {key: handler}, history: {size: 1000}}
     - {topics: "demo:*", join: open, push: relay, history: {size: 1000}}
     - {topics: "presence:*", join: open, push: deny, presence: {key: params.user_id, meta: ["meta.*", online_at]}}
-    - {topics: "verify:*", join: open, push: relay}
+    - {topics: ["verify:*", "bench:*"], join: open, push: relay}
 
 services:
   backend:

@@ -58,14 +58,15 @@ x-options: &options
 # SKEIN_HANDLER_TLS_CA.
 #
 # Every visitor can read and write in demo:*, where the demo page chats and the edges trace each message,
-# and in verify:*, for "skein verify". In presence:*, the page lists its visitors by the names that they choose.
+# and in the topics of "skein verify" and "skein bench". In presence:*, the page lists its visitors by the
+# names that they choose.
 x-fleet: &fleet
   <<: [*tls, *options]
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
     - {topics: "demo:*", join: open, push: relay, history: {size: 1000}}
     - {topics: "presence:*", join: open, push: deny, presence: {key: params.user_id, meta: ["meta.*", online_at]}}
-    - {topics: "verify:*", join: open, push: relay}
+    - {topics: ["verify:*", "bench:*"], join: open, push: relay}
 
 x-member: &member
   <<: *fleet

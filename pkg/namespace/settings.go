@@ -13,7 +13,7 @@ import (
 // Settings contains the options that must be the same for edges and routers. One file can
 // configure both.
 type Settings struct {
-	Namespaces     []Namespace   `conf:"namespaces" reload:"true" stated:"true" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. All processes need the same list. Only skein dev and an edge with demo serve the open default, and only on a loopback address"`
+	Namespaces     []Namespace   `conf:"namespaces" reload:"true" stated:"true" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. All processes need the same list. Only skein dev and the demo serve the open default, and only on a loopback address"`
 	ConnectHandler string        `conf:"connect-handler" reload:"true" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051"`
 	ConnectTimeout time.Duration `conf:"connect-timeout" reload:"true" usage:"timeout for calls of connect-handler"`
 	TenantClaim    string        `conf:"tenant-claim" reload:"true" usage:"claim of the token, or else assign, that names the tenant of a client, such as org_id or app_metadata.org; tenants then take turns at a busy handler. Empty lets only users take turns. Set it for edges and routers"`

@@ -54,14 +54,6 @@ func (c Config) Validate() error {
 	}
 
 	p.Check(c.Refresh >= MinRefetch, "token-jwks-refresh: must be at least %s, got %s", MinRefetch, c.Refresh)
-	if c.JWKS != "" && len(c.Audience) == 0 {
-		p.Add(conf.Omission{
-			Missing: "token-audience: the list is missing, which a configuration with token-jwks needs",
-			Closed:  "`token_audience: AUDIENCE`, with the claim aud of your tokens",
-			Allows:  "every token that these keys have signed is valid here, even one for another application",
-			Open:    "`token_audience: \"*\"`",
-		})
-	}
 	for _, audience := range c.Audience {
 		p.Check(audience != "", "token-audience: a name is empty")
 	}

@@ -14,7 +14,9 @@ func (c Config) omissions() error {
 
 	// Without the option, skein serve has no namespaces, and the other programs have those that open every topic.
 	hasOpenDefault := c.Omits("namespaces") && len(c.Namespaces) > 0
-	localTrial := (c.Demo || c.Development) && cluster.Loopback(c.Listen)
+	_, _, invalid := cluster.SplitHostPort(c.Listen) // that has an error of its own
+	exposed := invalid == nil && !cluster.Loopback(c.Listen)
+	localTrial := (c.Demo || c.Development) && !exposed
 	if hasOpenDefault && !localTrial {
 		all = append(all, conf.Omission{
 			Missing: "namespaces: the list is missing, which only a demo on a loopback address can do without",
@@ -28,6 +30,15 @@ func (c Config) omissions() error {
 
 	if c.omitsConnect() {
 		all = append(all, c.omittedConnect())
+	}
+
+	if c.JWKS != "" && len(c.Audience) == 0 {
+		all = append(all, conf.Omission{
+			Missing: "token-audience: the list is missing, which a configuration with token-jwks needs",
+			Closed:  "`token_audience: AUDIENCE`, with the claim aud of your tokens",
+			Allows:  "every token that these keys have signed is valid here, even one for another application",
+			Open:    "`token_audience: \"*\"`",
+		})
 	}
 	return errors.Join(all...)
 }

@@ -3,8 +3,8 @@
 log_level: info
 namespaces:
   - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
-  # Every visitor can join these three. Only the demo page and "skein verify" need them.
+  # Every visitor can join these topics. Only the demo page, "skein verify" and "skein bench" need them.
   - {topics: "demo:*", join: open, push: relay, history: {size: 1000}}
   - {topics: "presence:*", join: open, push: deny, presence: {key: params.user_id, meta: ["meta.*", online_at]}}
-  - {topics: "verify:*", join: open, push: relay}
+  - {topics: ["verify:*", "bench:*"], join: open, push: relay}
 ...
