@@ -42,6 +42,7 @@ function ownVariables(service) {
 /** @type {Record<string, string[]>} The variables without a default, by their receiver. */
 const lists = { common, outbox: ["SKEIN_DATABASE", "SKEIN_FAILURE_TIMEOUT", "SKEIN_NOTIFY_DATABASE", "SKEIN_POLL"] };
 for (const service of services) lists[service] = ownVariables(service);
+lists.edge = [...lists.edge, "SKEIN_FILTER_PARAMS"].sort(); // only for a rollback to 0.14.0, which logs values
 
 /** @type {Record<string, string>} */
 const defaults = {

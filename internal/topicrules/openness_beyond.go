@@ -67,7 +67,6 @@ func (a Allowances) AddOptions(r, other Rules) {
 	a.addOpen(r, other, []openOption{
 		{"api_keys", digestOf([]option[string]{}), "callers need no API key (api_keys)"},
 		{"check_origin", digestOf([]string{"off"}), "pages of every origin can connect (check_origin: off)"},
-		{"strict", digestOf(false), "handlers can let clients in without explicit consent (strict)"},
 		{"supabase_keys", digestOf([]string{}), "Supabase clients can use any API key (supabase_keys)"},
 	})
 }

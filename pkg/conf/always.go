@@ -6,8 +6,7 @@ import (
 )
 
 // AlwaysOn is the type of a boolean option whose behaviour has become the only one. A source can still set it to
-// true, and [Rules] reports it as true, so that a process agrees with one of an earlier release that has it on. Help
-// and the references omit it. The value false is an error, which ends with the usage of the option.
+// true. Help, the references and [Rules] omit it. The value false is an error, which ends with the usage of the option.
 type AlwaysOn bool
 
 // String returns "true", whether a source has set the option or not.

@@ -79,7 +79,6 @@ func options(f Fleet) []Finding {
 // betweenServices has the reloadable options that edges and routers both use, each for its own part. [Compare]
 // compares them only within a service, because an application may need only one of the parts.
 var betweenServices = map[string]string{ //nolint:gochecknoglobals // a constant table
-	"strict":         "Routers check the responses of handlers, and edges their claims, so only one of them is strict.",
 	"tenant_claim":   "Tenants take turns only in the queues of one of the two services.",
 	"compatibility":  "Only one of the two services keeps the earlier behaviour.",
 	"events_handler": "Edges report users and topics only if they have it, and only routers call it.",

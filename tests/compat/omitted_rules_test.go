@@ -110,8 +110,7 @@ func upgradeByTheSteps(t *testing.T, file omittingFile) {
 		}
 	}
 
-	// Today's programs need no such line. It makes the last release read the responses of handlers as they do.
-	f.rewrite(t, "strict: true\n"+file.corrected(printed))
+	f.rewrite(t, file.corrected(printed))
 	if printed, status := f.check(t); status != 0 {
 		t.Fatalf("check rejects the corrected file:\n%s", printed)
 	}

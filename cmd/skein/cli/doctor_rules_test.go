@@ -198,7 +198,7 @@ func TestDoctorNamesOptionsInWhichEdgesAndRoutersDiffer(t *testing.T) {
 	}
 }
 
-func TestDoctorReportsStrictOnlyForAProcessOf0140WithoutIt(t *testing.T) {
+func TestDoctorNeedsNoStrictBesideAProcessOf0140(t *testing.T) {
 	// released gives the first process the digest that 0.14.0 reports for its boolean option.
 	released := func(strict bool, processes ...string) doctor.Fleet {
 		f := fleetWith(t, processes...)
@@ -209,8 +209,8 @@ func TestDoctorReportsStrictOnlyForAProcessOf0140WithoutIt(t *testing.T) {
 	checkVerdicts(t, "only the line differs", fleetWith(t, "r1", "r2 --strict", "e1 --strict", "e2"), nil)
 	checkVerdicts(t, "a strict router", released(true, "r1", "r2", "r3 --strict", "e1"), nil)
 	checkVerdicts(t, "a strict edge", released(true, "e1", "e2", "e3 --strict", "r1"), nil)
-	checkVerdicts(t, "a lenient router", released(false, "r1", "r2", "r3"), []string{"At r1, ", "explicit consent"})
-	checkVerdicts(t, "only lenient routers", released(false, "r1", "e1"), []string{"edges and routers differ in strict"})
+	checkVerdicts(t, "a lenient router", released(false, "r1", "r2", "r3"), nil)
+	checkVerdicts(t, "only lenient routers", released(false, "r1", "e1"), nil)
 }
 
 type releasedStrict struct {

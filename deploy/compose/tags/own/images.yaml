@@ -184,6 +184,7 @@ services:
       - given_to_skein_events_users=${SKEIN_EVENTS_USERS:-}
       - given_to_skein_explain_rejections=${SKEIN_EXPLAIN_REJECTIONS:-}
       - given_to_skein_failure_timeout=${SKEIN_FAILURE_TIMEOUT:-}
+      - given_to_skein_filter_params=${SKEIN_FILTER_PARAMS:-}
       - given_to_skein_group=${SKEIN_GROUP:-}
       - given_to_skein_handler_calls=${SKEIN_HANDLER_CALLS:-}
       - given_to_skein_handler_wait_bytes=${SKEIN_HANDLER_WAIT_BYTES:-}

@@ -269,6 +269,7 @@ services:
       - ../../../env/given${SKEIN_EVENTS_USERS:+/SKEIN_EVENTS_USERS}.env
       - ../../../env/given${SKEIN_EXPLAIN_REJECTIONS:+/SKEIN_EXPLAIN_REJECTIONS}.env
       - ../../../env/given${SKEIN_FAILURE_TIMEOUT:+/SKEIN_FAILURE_TIMEOUT}.env
+      - ../../../env/given${SKEIN_FILTER_PARAMS:+/SKEIN_FILTER_PARAMS}.env
       - ../../../env/given${SKEIN_GROUP:+/SKEIN_GROUP}.env
       - ../../../env/given${SKEIN_HANDLER_CALLS:+/SKEIN_HANDLER_CALLS}.env
       - ../../../env/given${SKEIN_HANDLER_WAIT_BYTES:+/SKEIN_HANDLER_WAIT_BYTES}.env
@@ -373,6 +374,7 @@ services:
       - given_to_skein_events_users=${SKEIN_EVENTS_USERS:-}
       - given_to_skein_explain_rejections=${SKEIN_EXPLAIN_REJECTIONS:-}
       - given_to_skein_failure_timeout=${SKEIN_FAILURE_TIMEOUT:-}
+      - given_to_skein_filter_params=${SKEIN_FILTER_PARAMS:-}
       - given_to_skein_group=${SKEIN_GROUP:-}
       - given_to_skein_handler_calls=${SKEIN_HANDLER_CALLS:-}
       - given_to_skein_handler_wait_bytes=${SKEIN_HANDLER_WAIT_BYTES:-}
