@@ -73,7 +73,7 @@ export type RequestHeaders = Readonly<Record<string, string | null | undefined>>
 export interface QueryOptions<Data = any> extends Pick<JoinOptions, "params" | "onError"> {
   /** The URL of any JSON, or a function that returns it. It must not come from a cache or a lagging replica. */
   load: string | { readonly href: string } | ((signal: AbortSignal) => Data | PromiseLike<Data>);
-  /** Loads at once, without waiting for the connection and the joins. That result is `stale`, so it costs a second request. With `expectedUser`, it waits until a token or an edge has confirmed the user. */
+  /** Loads at once, without waiting for the connection and the joins. That result is `stale`, so it costs a second request. With `expectedUser`, that result is shown only if a token or an edge confirms the user. The later loads are the same as without this option. */
   loadEarly?: boolean | undefined;
   /** The milliseconds from one load to the next if nothing changes. The default is 60,000, and `Infinity` means never. */
   refresh?: number;
@@ -130,7 +130,7 @@ export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "o
   load: string | { readonly href: string } | ((signal: AbortSignal) => readonly (Item | Deletion)[] | PromiseLike<readonly (Item | Deletion)[]>);
   /** A comparison, or the name of a field, with `-` in front for descending order. Ties and the default go by id. */
   sort?: string | ((a: Item, b: Item) => number);
-  /** The milliseconds from one load to the next, which repairs changes that nobody has published. The default is 60,000. With `Infinity`, a list neither refreshes nor refills after deletions. */
+  /** The milliseconds from one load to the next, which repairs changes that nobody has published. The default is 60,000. `Infinity` means never. Only a list that sets a finite value also refills between two refreshes, after deletions. */
   refresh?: number;
 }
 

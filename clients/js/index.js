@@ -1278,6 +1278,10 @@ var EarlyGate = class {
   constructor(connection) {
     this.connection = connection;
     this.held = null;
+    this.isVouchedFor = null;
+  }
+  get isShut() {
+    return this.isVouchedFor !== null && !this.isVouchedFor();
   }
   loadBegins() {
     const { identity, isOpen } = this.connection;
@@ -1289,6 +1293,7 @@ var EarlyGate = class {
       const byEdge = attempt === identity.attempt && this.isConfirmed;
       return needsNoProof || byToken || byEdge;
     };
+    this.isVouchedFor = isVouchedFor;
     return (show) => {
       this.held = { show, isVouchedFor };
       this.update();
@@ -1297,12 +1302,13 @@ var EarlyGate = class {
   update() {
     const { held } = this;
     if (!held?.isVouchedFor()) return;
-    this.held = null;
+    this.discard();
     const { identity } = this.connection;
     if (identity.mayShowEarlyData(identity.current)) held.show();
   }
   discard() {
     this.held = null;
+    this.isVouchedFor = null;
   }
   get isConfirmed() {
     const { heartbeats, identity, isOpen } = this.connection;
@@ -1847,6 +1853,9 @@ var Refetcher = class {
     const isRecovering = this.loadsToCatchUp > 0 && !this.isCalm;
     return isRecovering || now() >= this.staleAt() ? catchingUp : null;
   }
+  get hasWaited() {
+    return this.waitingSince !== null && now() >= this.waitingSince + connectionWait;
+  }
   changed(delay) {
     const isFirst = !this.schedule.hasChanges;
     if (this.isCalm) this.loadsToCatchUp = 0;
@@ -1885,29 +1894,39 @@ var Refetcher = class {
     const time = now();
     clearTimeout(this.timer);
     this.watch(permission !== "never");
-    if (permission !== "soon") this.waitingSince = null;
     if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
-    if (!this.running && permission !== "never") {
+    if (this.hasRoom && permission !== "never") {
       const start = this.planStart(permission, time);
-      if (time >= start) void this.run();
+      if (time >= start) {
+        this.abort();
+        void this.run();
+      }
     }
     if (permission === "never" || pageIsHidden()) {
       this.reloads.noLoadCanBegin();
       if (!this.running) this.reloads.loadEnded();
     }
-    this.setTimer(permission, time);
+    const nextPermission = this.target.mayLoad();
+    if (nextPermission !== "soon") this.waitingSince = null;
+    this.setTimer(nextPermission, time);
   }
   setTimer(permission, time) {
     const times = [];
     if (this.running) times.push(this.running.began + this.running.limit);
     if (permission !== "never") {
-      if (!this.running) times.push(this.planStart(permission, time));
+      if (this.hasRoom) times.push(this.planStart(permission, time));
       if (this.staleAt() > time) times.push(this.staleAt());
     }
     if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
-    const delay = Math.ceil(Math.min(...times) - time);
+    const delay = Math.max(Math.ceil(Math.min(...times) - time), 0);
     clearTimeout(this.timer);
     if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
+  }
+  get needsReplacement() {
+    return this.error === null && Boolean(this.target.withholdsResult?.());
+  }
+  get hasRoom() {
+    return !this.running || this.needsReplacement;
   }
   get isCalm() {
     const { running, schedule } = this;
@@ -1915,7 +1934,7 @@ var Refetcher = class {
   }
   planStart(permission, time) {
     if (pageIsHidden()) return Infinity;
-    const due = this.schedule.dueAt(this.target.refresh());
+    const due = this.needsReplacement ? time : this.schedule.dueAt(this.target.refresh());
     if (permission === "now" || due > time) return due;
     this.waitingSince ??= time;
     return this.waitingSince + connectionWait;
@@ -2145,10 +2164,9 @@ var LiveList = class {
     this.notified = -Infinity;
     this.report = reporterOf(connection, options);
     this.reporter = new StatusReporter(this);
-    const refresh = () => refreshOf(options);
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
-      refresh,
+      refresh: () => refreshOf(options),
       mayLoad: () => this.mayLoadEarly || this.mayLoadInBackground ? "now" : "never",
       load: (signal) => this.hasJoined ? this.loadInBackground(signal) : this.loadEarly(signal),
       onChange: () => {
@@ -2157,7 +2175,7 @@ var LiveList = class {
       },
       report: this.report
     });
-    this.rules = new ListRefetchRules(this.refetcher, refresh);
+    this.rules = new ListRefetchRules(this.refetcher, () => options.refresh ?? Infinity);
     const { params, onRestore } = options;
     const onLoad = (signal) => {
       const loading = this.loadInOrder(signal);
@@ -2743,6 +2761,7 @@ var LiveQuery = class {
       refresh: () => refreshOf(options),
       mayLoad: () => loadPermissions[this.state],
       load: (signal) => this.load(signal),
+      withholdsResult: () => this.earlyGate.isShut,
       onChange: () => this.update(),
       report: (error) => {
         this.refusal = refusalAfter(this.refusal, error);
@@ -2779,9 +2798,12 @@ var LiveQuery = class {
     const { channels, isConfirmed } = this;
     const hasAllReplies = channels.every(({ state, loaded, error }) => state === "joined" ? loaded : error);
     if (isConfirmed && hasAllReplies) return "settled";
-    if (this.earlyLoad === "due") return "early";
+    const isUnreachable = !this.hasLoaded && this.wasInterrupted;
+    const needsProof = this.connection.identity.expectedUser !== null && !isConfirmed;
+    const isTooLate = needsProof && (isUnreachable || this.refetcher.hasWaited);
+    if (this.earlyLoad === "due" && !isTooLate) return "early";
     if (isConfirmed) return "joining";
-    return !this.hasLoaded && this.wasInterrupted ? "unreachable" : "unconfirmed";
+    return isUnreachable ? "unreachable" : "unconfirmed";
   }
   reload(argument) {
     this.change(argument);
@@ -2894,9 +2916,8 @@ var LiveQuery = class {
     const isEarly = this.state === "early";
     this.earlyLoad = "none";
     this.owesLoad = !confirmed;
-    const needsGate = isEarly || this.options.loadEarly && !confirmed && !this.result?.confirmed;
-    const passGate = needsGate ? this.earlyGate.loadBegins() : null;
     this.earlyGate.discard();
+    const passGate = isEarly ? this.earlyGate.loadBegins() : null;
     const data = await runLoad(connection, this.options, signal, anyJSON);
     if (data === void 0 || typeof Object(data).json === "function") {
       throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);

@@ -28,7 +28,9 @@ export class TabsApp {
   async start() {
     await once(this.#server.listen(0, "127.0.0.1"), "listening");
     this.url = `http://127.0.0.1:${this.#server.address().port}`;
-    const namespaces = [{ topics: "room:*", join: "open", push: "handler", handler: this.url, history: { size: 1000 } }];
+    const namespaces = [
+      { topics: "room:*", join: "open", push: "handler", handler: this.url, history: { size: 1000 } },
+    ];
     const config = { connect: "handler", connect_handler: this.url, check_origin: [this.url], namespaces };
     this.fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config: JSON.stringify(config) });
     await this.fleet.start();

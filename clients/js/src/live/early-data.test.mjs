@@ -178,6 +178,14 @@ for (const [kind, open] of Object.entries(kinds)) {
       return (n) => seen.some((line) => line.includes(`"n":${n}`));
     }
 
+    /** openEarly is like sawData for a new screen. Only the result of its early load has the number 1. */
+    async function openEarly(site) {
+      const saw = sawData(open(site, { loadEarly: true }));
+      await site.pass(0);
+      site.value = rows(3);
+      return saw;
+    }
+
     test("with expectedUser, the early result waits for that user's token, and then outlasts an outage", async (t) => {
       const site = Object.assign(slowSite(t, { expectedUser: "ada" }), { isDown: true });
       const live = open(site, { loadEarly: true });
@@ -217,7 +225,9 @@ for (const [kind, open] of Object.entries(kinds)) {
       for (const isDown of [false, true]) {
         test(`with ${login}, Ada never sees Bob's early result${isDown ? " from an outage" : ""}`, async (t) => {
           const site = Object.assign(slowSite(t, { expectedUser: "ada", ...options }), { user: "bob", isDown });
-          const saw = sawData(open(site, { loadEarly: true }));
+          if (isDown) site.conn = null; // an attempt that fails at once would leave no time for an early load
+          const saw = await openEarly(site);
+          if (isDown) assert.equal(site.loads.length, 1);
           await site.pass(100_000, 500);
           Object.assign(site, { user: "ada", value: rows(2), isDown: false });
           await site.pass(30_000, 500);
@@ -230,7 +240,10 @@ for (const [kind, open] of Object.entries(kinds)) {
       const site = slowSite(t, { expectedUser: "ada" });
       await site.pass(1000);
       Object.assign(site, { user: "bob" }).drop();
-      const saw = sawData(open(site, { loadEarly: true }));
+
+      // Between two attempts, a query without any data would make its usual load instead of an early one.
+      const rendered = kind === "query" && { initialData: rows(0), renderedFor: everybody };
+      const saw = sawData(open(site, { loadEarly: true, ...rendered }));
       await site.pass(10_000);
       assert.deepEqual([site.loads.length, saw(1)], [1, false]);
     });
@@ -241,9 +254,10 @@ for (const [kind, open] of Object.entries(kinds)) {
       await site.pass(1000);
       Object.assign(site, { user: "bob", conn: null });
       tab.fire("offline");
-      const saw = sawData(open(site, { loadEarly: true }));
+      const saw = await openEarly(site);
+      assert.equal(site.loads.length, 1);
       await site.pass(90_000, 500);
-      assert.deepEqual([site.loads.length > 0, saw(1)], [true, false]);
+      assert.equal(saw(1), false);
     });
 
     test("an early load of the previous user is aborted", async (t) => {

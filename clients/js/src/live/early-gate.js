@@ -18,6 +18,20 @@ export class EarlyGate {
      * @type {{ show: () => void, isVouchedFor: () => boolean } | null}
      */
     this.held = null;
+    /**
+     * The check of the latest load, until its result has passed or is discarded.
+     * @private
+     * @type {(() => boolean) | null}
+     */
+    this.isVouchedFor = null;
+  }
+
+  /**
+   * Whether a load has begun whose result could not pass at present.
+   * @returns {boolean}
+   */
+  get isShut() {
+    return this.isVouchedFor !== null && !this.isVouchedFor();
   }
 
   /**
@@ -37,6 +51,8 @@ export class EarlyGate {
       const byEdge = attempt === identity.attempt && this.isConfirmed;
       return needsNoProof || byToken || byEdge;
     };
+    this.isVouchedFor = isVouchedFor;
+
     return (show) => {
       this.held = { show, isVouchedFor };
       this.update();
@@ -51,7 +67,7 @@ export class EarlyGate {
     const { held } = this;
     if (!held?.isVouchedFor()) return;
 
-    this.held = null;
+    this.discard();
     const { identity } = this.connection;
     if (identity.mayShowEarlyData(identity.current)) held.show();
   }
@@ -62,6 +78,7 @@ export class EarlyGate {
    */
   discard() {
     this.held = null;
+    this.isVouchedFor = null;
   }
 
   /**

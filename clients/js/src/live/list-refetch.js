@@ -11,12 +11,13 @@ const versionCheckSpread = 5000;
  * - A refill: the route may return only the first items, so after a deletion it may have another item to show.
  * - A version check: a message had a lower version than the list, and the version may really have gone down.
  *
- * All pages of the topic would make such a request, so a list whose refresh is turned off makes none.
+ * All pages of the topic would make such a request, so only a list that sets the option refresh makes them. Any other
+ * list leaves both to its next refresh.
  */
 export class ListRefetchRules {
   /**
    * @param {import("./refetcher.js").Refetcher} refetcher
-   * @param {() => number} refresh returns the option refresh, which is Infinity if it is turned off
+   * @param {() => number} refresh returns the option refresh, or Infinity if the list does not set it
    */
   constructor(refetcher, refresh) {
     /** @private */

@@ -114,14 +114,33 @@ test("a limited list fills up again, until the table has no more", async (t) => 
   assert.deepEqual(seen.filter((text) => !text.startsWith("current")), []);
 });
 
-for (const [refresh, ids, loads] of [[undefined, [4, 5, 6], 2], [Infinity, [6], 1]]) {
-  test(`a list with the refresh ${refresh} ${loads > 1 ? "refills" : "does not refill"}`, async (t) => {
+for (const [refresh, ids, loads] of [[60_000, [4, 5, 6], 2], [undefined, [6], 1], [Infinity, [6], 1]]) {
+  test(`a list with the refresh ${refresh} ${loads > 1 ? "refills" : "does not refill"} at once`, async (t) => {
     const { site, list, remove } = await opened(t, rows(8), { limit: 3, refresh });
     remove(7, 8);
-    await site.pass(60_000, 5000);
+    await site.pass(55_000, 5000);
     assert.deepEqual([idsOf(list), stateOf(list), site.loads.length], [ids, "current", loads]);
   });
 }
+
+test("a list with the refresh Infinity never refills", async (t) => {
+  const { site, list, remove } = await opened(t, rows(8), { limit: 3, refresh: Infinity });
+  remove(7, 8);
+  await site.pass(600_000, 5000);
+  assert.deepEqual([idsOf(list), site.loads.length], [[6], 1]);
+});
+
+test("by default, deletions and late messages cause no load besides the refresh, which refills", async (t) => {
+  const { site, list, send, remove } = await opened(t, rows(100), { limit: 10, refresh: undefined });
+  for (let id = 100; id > 75; id--) {
+    remove(id);
+    send({ id, version: 1 });
+    await site.pass(2000, 500);
+  }
+  assert.equal(site.loads.length, 1);
+  await site.pass(17_000, 1000);
+  assert.deepEqual([list.items.length, stateOf(list), site.loads.length], [10, "current", 2]);
+});
 
 test("a deletion during a refill causes another", async (t) => {
   const { site, list, remove } = await opened(t, rows(8), { limit: 3 });

@@ -172,10 +172,9 @@ export class LiveList {
     /** @type {StatusReporter} */
     this.reporter = new StatusReporter(this);
 
-    const refresh = () => refreshOf(options);
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
-      refresh,
+      refresh: () => refreshOf(options),
       mayLoad: () => (this.mayLoadEarly || this.mayLoadInBackground ? "now" : "never"),
       load: (signal) => (this.hasJoined ? this.loadInBackground(signal) : this.loadEarly(signal)),
       onChange: () => {
@@ -184,7 +183,7 @@ export class LiveList {
       },
       report: this.report,
     });
-    this.rules = new ListRefetchRules(this.refetcher, refresh);
+    this.rules = new ListRefetchRules(this.refetcher, () => options.refresh ?? Infinity);
 
     const { params, onRestore } = options;
     /**

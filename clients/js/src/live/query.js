@@ -189,6 +189,7 @@ export class LiveQuery {
       refresh: () => refreshOf(options),
       mayLoad: () => loadPermissions[this.state],
       load: (signal) => this.load(signal),
+      withholdsResult: () => this.earlyGate.isShut,
       onChange: () => this.update(),
       report: (error) => {
         this.refusal = refusalAfter(this.refusal, error);
@@ -247,9 +248,15 @@ export class LiveQuery {
     const { channels, isConfirmed } = this;
     const hasAllReplies = channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
     if (isConfirmed && hasAllReplies) return "settled";
-    if (this.earlyLoad === "due") return "early";
+
+    // Once the usual load may begin, an early one whose result must wait for the expected user would gain nothing.
+    const isUnreachable = !this.hasLoaded && this.wasInterrupted;
+    const needsProof = this.connection.identity.expectedUser !== null && !isConfirmed;
+    const isTooLate = needsProof && (isUnreachable || this.refetcher.hasWaited);
+    if (this.earlyLoad === "due" && !isTooLate) return "early";
+
     if (isConfirmed) return "joining";
-    return !this.hasLoaded && this.wasInterrupted ? "unreachable" : "unconfirmed";
+    return isUnreachable ? "unreachable" : "unconfirmed";
   }
 
   /**
@@ -464,10 +471,8 @@ export class LiveQuery {
     this.earlyLoad = "none";
     this.owesLoad = !confirmed;
 
-    // Until the first confirmed result, any further load stands in for the early one, and so must pass the gate too.
-    const needsGate = isEarly || (this.options.loadEarly && !confirmed && !this.result?.confirmed);
-    const passGate = needsGate ? this.earlyGate.loadBegins() : null;
     this.earlyGate.discard();
+    const passGate = isEarly ? this.earlyGate.loadBegins() : null;
 
     const data = await runLoad(connection, this.options, signal, anyJSON);
 

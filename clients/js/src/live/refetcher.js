@@ -14,6 +14,8 @@ import { catchingUp } from "./status.js";
  * @property {() => "now" | "soon" | "never"} mayLoad says whether a load may begin. With "soon", the load waits a few
  *   seconds for "now", and then begins anyway.
  * @property {(signal: AbortSignal) => Promise<() => void>} load returns a function that shows the result, or throws
+ * @property {() => boolean} [withholdsResult] says whether the result of the running or the latest load could not be
+ *   shown at present. Another load is then due, and takes its place as soon as mayLoad allows.
  * @property {() => void} onChange is called whenever the status or the data may have changed, and calls update
  * @property {(error: unknown) => void} report receives the error of each failed load
  *
@@ -113,6 +115,14 @@ export class Refetcher {
   }
 
   /**
+   * Whether the wait for the permission "now" is over, so that a load with the permission "soon" begins at once.
+   * @returns {boolean}
+   */
+  get hasWaited() {
+    return this.waitingSince !== null && now() >= this.waitingSince + connectionWait;
+  }
+
+  /**
    * changed asks for a load that begins later than now, with the pauses that protect the app. It returns whether the
    * target must call update. That is only so for the first change, because further ones do not hasten the load.
    * @param {number} [delay] postpones the load by this many further milliseconds
@@ -192,13 +202,15 @@ export class Refetcher {
     const time = now();
     clearTimeout(this.timer);
     this.watch(permission !== "never");
-    if (permission !== "soon") this.waitingSince = null;
 
     if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
 
-    if (!this.running && permission !== "never") {
+    if (this.hasRoom && permission !== "never") {
       const start = this.planStart(permission, time);
-      if (time >= start) void this.run();
+      if (time >= start) {
+        this.abort();
+        void this.run();
+      }
     }
 
     if (permission === "never" || pageIsHidden()) {
@@ -206,7 +218,10 @@ export class Refetcher {
       if (!this.running) this.reloads.loadEnded(); // the load was aborted, and no other one takes its place
     }
 
-    this.setTimer(permission, time);
+    // An early load uses up its permission, and does not interrupt the wait of the usual one.
+    const nextPermission = this.target.mayLoad();
+    if (nextPermission !== "soon") this.waitingSince = null;
+    this.setTimer(nextPermission, time);
   }
 
   /**
@@ -218,14 +233,32 @@ export class Refetcher {
     const times = [];
     if (this.running) times.push(this.running.began + this.running.limit);
     if (permission !== "never") {
-      if (!this.running) times.push(this.planStart(permission, time));
+      if (this.hasRoom) times.push(this.planStart(permission, time));
       if (this.staleAt() > time) times.push(this.staleAt());
     }
     if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
 
-    const delay = Math.ceil(Math.min(...times) - time);
+    const delay = Math.max(Math.ceil(Math.min(...times) - time), 0);
     clearTimeout(this.timer); // a function of the page may have called update meanwhile
     if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
+  }
+
+  /**
+   * Whether the running or the latest load gives the page nothing to show. A failed one keeps its pause instead.
+   * @private
+   * @returns {boolean}
+   */
+  get needsReplacement() {
+    return this.error === null && Boolean(this.target.withholdsResult?.());
+  }
+
+  /**
+   * Whether no running load stands in the way of another one.
+   * @private
+   * @returns {boolean}
+   */
+  get hasRoom() {
+    return !this.running || this.needsReplacement;
   }
 
   /**
@@ -246,7 +279,7 @@ export class Refetcher {
   planStart(permission, time) {
     if (pageIsHidden()) return Infinity;
 
-    const due = this.schedule.dueAt(this.target.refresh());
+    const due = this.needsReplacement ? time : this.schedule.dueAt(this.target.refresh());
     if (permission === "now" || due > time) return due;
 
     this.waitingSince ??= time;
