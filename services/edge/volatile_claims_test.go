@@ -29,8 +29,10 @@ func TestNoClaimOfARuleIsVolatile(t *testing.T) {
 	} {
 		cfg := Default()
 		err := conf.Load(&cfg, conf.Source{Stderr: io.Discard, Getenv: func(string) string { return "" }, Args: []string{
-			"--connect=open", "--token-keys=a.key", "--token-user-claim=data.id", "--tenant-claim=tenant", "--token-volatile-claims=" + claims,
-			"--namespaces=[{topics: 'o:{org}:{team.id}', push: deny}, {topics: 'p:*', join: open, push: deny, presence: {key: claims.nick}}]",
+			"--connect=open", "--token-keys=a.key", "--token-user-claim=data.id", "--tenant-claim=tenant",
+			"--token-volatile-claims=" + claims,
+			"--namespaces=[{topics: 'o:{org}:{team.id}', push: deny}, " +
+				"{topics: 'p:*', join: open, push: deny, presence: {key: claims.nick}}]",
 		}})
 		if got := fmt.Sprint(err); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", claims, got, want)

@@ -84,7 +84,10 @@ func TestRoutersUseTheStoreOfAProgram(t *testing.T) {
 			inFleet(t, 0, func(t *testing.T, f *fleet) {
 				store := &ownStore{}
 				f.store = wrap(store)
-				f.config.Namespaces = []namespace.Namespace{{Topics: "*", Join: namespace.JoinOpen, Push: namespace.PushRelay, History: namespace.History{Size: 100}}}
+				f.config.Namespaces = []namespace.Namespace{{
+					Topics: "*", Join: namespace.JoinOpen, Push: namespace.PushRelay,
+					History: namespace.History{Size: 100},
+				}}
 				f.config.Namespaces[0].SetDefaults()
 				first, second := f.add(), f.add()
 				f.converge()

@@ -124,7 +124,9 @@ func limitsOfEdges() map[string]limitCase {
 		return fmt.Sprintf(`{"_skein":%q}`, c.fill("room:1", messages, false))
 	}
 	replay := func(c *fleet) { c.stall("room:1", resume(c, 60)) }
-	handled := namespace.Namespace{Topics: "desk:*", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: "10.7.0.1:1"}
+	handled := namespace.Namespace{
+		Topics: "desk:*", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: "10.7.0.1:1",
+	}
 	return map[string]limitCase{
 		"pushes_per_second":  {edge: func(cfg *edge.Config) { cfg.PushesPerSecond = 5 }, reach: burstOf(20)},
 		"max_pending_pushes": {edge: func(cfg *edge.Config) { cfg.MaxPendingPushes = 2 }, reach: burstOf(20)},
@@ -219,7 +221,9 @@ func TestEachLimitIsNamedInTheLogAndByDoctor(t *testing.T) {
 func TestAPresenceListAboveItsLimitIsNamedUntilItFits(t *testing.T) {
 	listed := func(most int) size {
 		presence := namespace.Presence{Key: "params.id", Meta: []string{"about"}, MaxListed: most}
-		online := namespace.Namespace{Topics: "online", Join: namespace.JoinOpen, Push: namespace.PushRelay, Presence: presence}
+		online := namespace.Namespace{
+			Topics: "online", Join: namespace.JoinOpen, Push: namespace.PushRelay, Presence: presence,
+		}
 		return size{edges: 2, routers: 1, presence: 1}.with(online)
 	}
 	for cause, tt := range map[string]struct{ most, users, bytes int }{

@@ -35,7 +35,8 @@ func TestMetricsForgetOnlyWhatHasGone(t *testing.T) {
 	configure := func(kinds ...string) {
 		text := "namespaces:\n"
 		for _, kind := range kinds {
-			text += fmt.Sprintf("  - {topics: '%s:*', join: handler, push: relay, handler: %q, timeout: %s, history: {size: 1}}\n",
+			text += fmt.Sprintf("  - {topics: '%s:*', join: handler, push: relay, "+
+				"handler: %q, timeout: %s, history: {size: 1}}\n",
 				kind, handlers[kind], noTimeout)
 		}
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

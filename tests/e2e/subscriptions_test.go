@@ -154,7 +154,8 @@ func TestSubscribersMissNothingWhileAllRoutersRestart(t *testing.T) {
 	for _, store := range []string{"memory", "Redis"} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
-			flags := []string{"--namespaces", `[{topics: "order:plain:*", join: open, push: relay}, {topics: "order:*", join: open, push: relay, history: {size: 1000}}]`}
+			flags := []string{"--namespaces", `[{topics: "order:plain:*", join: open, push: relay}, ` +
+				`{topics: "order:*", join: open, push: relay, history: {size: 1000}}]`}
 			if store == "Redis" {
 				flags = append(flags, "--history-store", "redis://"+redistest.Start(t).Host+":6379")
 			}

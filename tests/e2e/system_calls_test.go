@@ -108,7 +108,8 @@ func startConnected(t *testing.T, fleet, secure bool) *connected {
 	ofRouter = append(ofRouter, "--history-store", store, "--bridge", store, "--site", "one",
 		"--api-keys", fmt.Sprintf("[{name: test, sha256: %q, scopes: [admin]}]", hash))
 	rules := []string{"--namespaces", fmt.Sprintf(`[{topics: "room:*", join: open, push: relay, history: {size: 10}},
-		{topics: "web:*", join: handler, push: relay, handler: %q}, {topics: "rpc:*", join: handler, push: relay, handler: %q}]`, app.URL, handler)}
+		{topics: "web:*", join: handler, push: relay, handler: %q},
+		{topics: "rpc:*", join: handler, push: relay, handler: %q}]`, app.URL, handler)}
 	start := func(program, admin string, flags ...[]string) {
 		args := slices.Concat(slices.Concat(flags...), common, []string{"--admin", admin})
 		p := newProcess(t, program, program, admin, args...).With("SSL_CERT_FILE="+cert.CA, "SSL_CERT_DIR="+t.TempDir())

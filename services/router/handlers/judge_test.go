@@ -55,7 +55,9 @@ type observed struct {
 // startRouter returns the connection of an edge to a new router.
 func (o *observed) startRouter(w *world, name string) (edge *callstream.Client, stop func()) {
 	target := map[string]string{"http": "http://app:1", "grpc": "passthrough:///app:1"}[o.over]
-	rooms := []namespace.Namespace{{Topics: "room:*", Join: namespace.JoinOpen, Push: namespace.PushHandler, Handler: target}}
+	rooms := []namespace.Namespace{
+		{Topics: "room:*", Join: namespace.JoinOpen, Push: namespace.PushHandler, Handler: target},
+	}
 	rooms[0].SetDefaults()
 	p, err := New(Config{Settings: namespace.Settings{Namespaces: rooms}, Calls: o.calls}, Deps{
 		Dial: Dial(telemetry.Nop(), grpc.WithContextDialer(w.dial)), Meter: noop.Meter{}, Log: slog.New(slog.DiscardHandler),

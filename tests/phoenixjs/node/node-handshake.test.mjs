@@ -11,7 +11,8 @@ import { Client } from "../../../clients/node/index.js";
 import { Fleet, host, run } from "../lib/fleet.mjs";
 import { scratch } from "../lib/scratch.mjs";
 
-const fleet = new Fleet({ routers: 1, presence: 0, edges: 0, config: `namespaces: [{topics: "*", join: open, push: relay}]` });
+const config = `namespaces: [{topics: "*", join: open, push: relay}]`;
+const fleet = new Fleet({ routers: 1, presence: 0, edges: 0, config });
 const folder = scratch("certs");
 const read = (name) => readFileSync(path.join(folder, name));
 before(async () => {

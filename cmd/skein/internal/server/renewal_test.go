@@ -10,7 +10,8 @@ import (
 
 func TestAReloadMakesAClaimVolatile(t *testing.T) {
 	t.Parallel()
-	const rules = `token_keys: KEYS; connect: open; check_origin: off; namespaces: [{topics: "t:*", join: handler, push: relay, handler: HANDLER}]`
+	const rules = `token_keys: KEYS; connect: open; check_origin: off; ` +
+		`namespaces: [{topics: "t:*", join: handler, push: relay, handler: HANDLER}]`
 	signer, err := token.NewSigner([]byte(oldSecret), "HS256")
 	if err != nil {
 		t.Fatal(err)
