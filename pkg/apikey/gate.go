@@ -181,6 +181,14 @@ func (p pass) check(ctx context.Context, request any) error {
 		return nil
 	}
 
+	if divisible, ok := request.(grpccall.Divisible); ok {
+		forbidden := divisible.KeepTopics(p.key.covers)
+		if forbidden > 0 { // the request reports these messages to its caller
+			_ = p.gate.refuse(ctx, refusal.Topic, p, codes.PermissionDenied, "API key "+p.key.Name+" does not allow all topics of this call")
+		}
+		return nil
+	}
+
 	var topics []string
 	if p.rule.Topics != nil {
 		topics = p.rule.Topics(request)

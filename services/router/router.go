@@ -233,7 +233,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 
 	if deps.HTTP != nil {
 		services := httpapi.Services{
-			Router: r.backends, Steps: r.steps, Presence: r.presence, Requests: requests,
+			Router: r.backends, Ordered: r.backends.Ordered(), Steps: r.steps, Presence: r.presence, Requests: requests,
 			LocalOnly: !cfg.Insecure, Compatibility: new(r.compatibility), Solo: deps.Solo,
 		}
 		r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(chain.Gateway(), workers)...)

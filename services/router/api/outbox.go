@@ -15,10 +15,14 @@ import (
 // Outbox returns the OutboxService of s.
 func (s *Server) Outbox() routerv1.OutboxServiceServer { return outbox{server: s} }
 
+// Ordered returns the OutboxService for the HTTP API, where a message continues the trace of its request, as in a batch.
+func (s *Server) Ordered() routerv1.OutboxServiceServer { return outbox{server: s, sharesTrace: true} }
+
 type outbox struct {
 	routerv1.UnimplementedOutboxServiceServer
 
-	server *Server
+	server      *Server
+	sharesTrace bool
 }
 
 // PublishInOrder implements skein.router.v1. The messages of each topic form a chain, so they
@@ -26,7 +30,9 @@ type outbox struct {
 // rows, because their table keeps them for the next process.
 func (o outbox) PublishInOrder(ctx context.Context, req *routerv1.PublishInOrderRequest) (*routerv1.PublishInOrderResponse, error) {
 	// The rows are unrelated, so they must not share the trace of their call.
-	if call := trace.SpanFromContext(ctx); call.SpanContext().IsSampled() || call.IsRecording() {
+	call := trace.SpanFromContext(ctx)
+	traced := call.SpanContext().IsSampled() || call.IsRecording()
+	if traced && !o.sharesTrace {
 		ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{})
 	}
 

@@ -119,7 +119,7 @@ func serveWith(t *testing.T, b *backend, access httpapi.Access) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, err := httpapi.New(listener, httpapi.Services{Router: b, Presence: presences{backend: b}, Requests: b.budget}, telemetry.Nop(), access)
+	server, err := httpapi.New(listener, httpapi.Services{Router: b, Ordered: routerv1.UnimplementedOutboxServiceServer{}, Presence: presences{backend: b}, Requests: b.budget}, telemetry.Nop(), access)
 	if err != nil {
 		t.Fatal(err)
 	}

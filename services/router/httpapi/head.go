@@ -15,6 +15,7 @@ import (
 const (
 	publishPath = "/v1/publish"
 	batchPath   = "/v1/publish/batch"
+	orderedPath = "/v1/publish/ordered"
 )
 
 // usualLines leaves a longer head to [http.Server], which limits the number of its values since Go 1.27.

@@ -4,7 +4,7 @@
 // are therefore the same for both. Publishes pass the same interceptors without that server: see
 // [Server.PublishDirectly]. A connection that sends only publishes then leaves net/http too, see lanes.go.
 //
-// The paths are generated from the protos. [OpenAPI] describes them; it is written by
+// The paths are generated from the protos, except that of ordered.go. [OpenAPI] describes them; it is written by
 // hand, because payloads and errors differ from the JSON form of the protos.
 package httpapi
 
@@ -88,11 +88,13 @@ type Server struct {
 	lanes    *lanes
 	routes   http.Handler // behind the screen
 	spans    *openSpans   // a pointer keeps the type comparable
+	refusals *refusalLog
 }
 
 // Services are called by the API.
 type Services struct {
 	Router   routerv1.RouterServiceServer
+	Ordered  routerv1.OutboxServiceServer // for /v1/publish/ordered
 	Presence presencev1.PresenceServiceServer
 
 	Steps         *steps.Recent        // counts the requests that fail; may be nil
@@ -115,6 +117,9 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	presencev1.RegisterPresenceServiceServer(s.grpc, services.Presence)
 
 	var err error
+	if s.refusals, err = newRefusalLog(tel, services.Steps); err != nil {
+		return nil, err
+	}
 	s.conn, err = rpc.Dial("passthrough:///router", grpc.WithUnaryInterceptor(checkText), grpc.WithContextDialer(
 		func(ctx context.Context, _ string) (net.Conn, error) { return s.memory.DialContext(ctx) }))
 	if err != nil {

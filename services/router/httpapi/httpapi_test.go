@@ -265,6 +265,7 @@ func TestOpenAPIDescribesEveryMethod(t *testing.T) {
 			methods[prefix+string(m.Name())] = m
 		}
 	}
+	delete(document.Paths, "/v1/publish/ordered") // its bodies are no protos; see TestOpenAPIDescribesTheOrderedResponse
 	if len(document.Paths) != len(methods) {
 		t.Errorf("%d paths for %d methods", len(document.Paths), len(methods))
 	}

@@ -19,9 +19,12 @@ import (
 )
 
 // PublishDirectly lets publishes call the service as a function, through checks in place of the
-// options of [New]. See [rpc.Security.Direct]. Call it before Run.
+// options of [New]. See [rpc.Security.Direct]. Call it before Run. It also adds /v1/publish/ordered, which
+// the gateway does not have.
 func (s *Server) PublishDirectly(checks grpc.UnaryServerInterceptor) {
-	s.screen.next = traced(&publishes{screen: s.screen, others: s.routes, checks: checks, service: s.services.Router, codec: s.codec(lines())}, s.tel)
+	p := &publishes{screen: s.screen, others: s.routes, checks: checks, service: s.services.Router, codec: s.codec(lines())}
+	p.ordered = &ordered{screen: s.screen, checks: checks, service: s.services.Ordered, codec: p.codec, refusals: s.refusals}
+	s.screen.next = traced(p, s.tel)
 	s.http.Handler = s.lanes
 	s.http.ConnContext = withStreak
 }
@@ -30,6 +33,7 @@ func (s *Server) PublishDirectly(checks grpc.UnaryServerInterceptor) {
 // would cost more than the publish.
 type publishes struct {
 	others  http.Handler
+	ordered http.Handler
 	checks  grpc.UnaryServerInterceptor
 	service routerv1.RouterServiceServer
 	codec   *codec
@@ -39,6 +43,8 @@ type publishes struct {
 // ServeHTTP implements [http.Handler].
 func (p *publishes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
+	case r.URL.Path == orderedPath:
+		p.ordered.ServeHTTP(w, r)
 	case !direct(r):
 		p.others.ServeHTTP(w, r)
 	case r.URL.Path == publishPath:

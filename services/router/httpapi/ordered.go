@@ -1,0 +1,128 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/pkg/apikey"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+// ordered serves the route for callers that read only the status of a response, such as the connectors of message
+// queues. It has no method of its own: it passes the messages to PublishInOrder, a [part] at a time.
+type ordered struct {
+	checks   grpc.UnaryServerInterceptor
+	service  routerv1.OutboxServiceServer
+	codec    *codec
+	screen   *screen
+	refusals *refusalLog
+}
+
+// ServeHTTP implements [http.Handler].
+func (o *ordered) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodPost {
+		o.screen.fail(w, r, misrouted(r, http.StatusMethodNotAllowed))
+		return
+	}
+
+	t, err := o.publish(r)
+	if err != nil {
+		o.screen.fail(w, r, err)
+		return
+	}
+
+	// After an error, the caller sends the messages again. Only now are the refused ones left behind.
+	o.refusals.add(r.Context(), t)
+
+	code, response := t.response()
+	text := append(marshal(response), '\n')
+	w.Header().Set("Content-Type", jsonType)
+	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
+	w.WriteHeader(code)
+	_, _ = w.Write(text) //nolint:gosec,nolintlint // JSON; fails only if the client has disconnected
+}
+
+// publish returns an error unless each message is either published or refused.
+func (o *ordered) publish(r *http.Request) (*tally, error) {
+	ctx, cancel, err := withTimeout(callerOf(r), r.Header.Get("Grpc-Timeout"))
+	if err != nil {
+		return nil, err
+	}
+	defer cancel()
+
+	texts, unreadable := messagesIn(r)
+	t := newTally(texts)
+	if len(texts) == 0 { // the caller needs to hear about its key first
+		if err := o.call(ctx, &part{tally: t}); err != nil {
+			return nil, err
+		}
+		return t, unreadable
+	}
+
+	// A part begins after the one before it has succeeded, so that no message overtakes a failed one.
+	first := 0
+	for chunk := range slices.Chunk(texts, limits.List) {
+		if err := o.call(ctx, t.decode(o.codec, chunk, first)); err != nil {
+			return nil, t.interrupted(err, first)
+		}
+		first += len(chunk)
+	}
+	return t, nil
+}
+
+// messagesIn returns the texts of the messages of a request.
+func messagesIn(r *http.Request) ([][]byte, error) {
+	// The screen drops the large body of an unknown caller. If a reload adds the key just then, the request must not
+	// pass for an empty one.
+	if _, read := r.Body.(wholeBody); !read {
+		return nil, status.Error(codes.Unavailable, "the API keys changed during the request; send it again")
+	}
+
+	body, _ := readAll(r.Body) // it is in memory
+	return splitMessages(body, strings.HasPrefix(strings.ToLower(r.Header.Get("Content-Type")), linesType))
+}
+
+// call publishes a part. It returns an error if one of its messages needs a retry.
+func (o *ordered) call(ctx context.Context, p *part) error {
+	info := &grpc.UnaryServerInfo{FullMethod: routerv1.OutboxService_PublishInOrder_FullMethodName}
+	resp, err := o.checks(ctx, p, info, func(ctx context.Context, _ any) (any, error) {
+		if err := ctx.Err(); err != nil {
+			return nil, status.FromContextError(err).Err()
+		}
+		p.tally.caller = apikey.Caller(ctx)
+		return o.service.PublishInOrder(ctx, &routerv1.PublishInOrderRequest{Messages: p.messages})
+	})
+	if err != nil {
+		return err
+	}
+
+	results, _ := resp.(*routerv1.PublishInOrderResponse)
+	return p.record(results.GetResults())
+}
+
+// withTimeout applies the header Grpc-Timeout, which the gateway interprets for the other routes.
+func withTimeout(ctx context.Context, header string) (context.Context, context.CancelFunc, error) {
+	if header == "" {
+		return ctx, func() {}, nil
+	}
+
+	units := map[string]string{"H": "h", "M": "m", "S": "s", "m": "ms", "u": "us", "n": "ns"}
+	number, unit := header[:len(header)-1], units[header[len(header)-1:]]
+	timeout, err := time.ParseDuration(number + unit)
+	if err != nil || unit == "" || strings.Trim(number, "0123456789") != "" {
+		const problem = "Grpc-Timeout: must be a whole number and a unit, such as 5S or 500m, got %q"
+		return nil, nil, status.Errorf(codes.InvalidArgument, problem, printable(header))
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	return ctx, cancel, nil
+}
