@@ -167,6 +167,30 @@ func TestAPayloadThatIsNoObjectFailsOnlyItsMessage(t *testing.T) {
 	}
 }
 
+func TestOrderedRouteRefusesOnlyInvalidMessages(t *testing.T) {
+	address, stop := serveHTTP(t, rpc.Security{})
+	defer stop()
+	const keyed = `{"topic": "no-history", "event": "e", "idempotency_key": 7}` + "\n"
+	body := strings.NewReader(keyed + `{"topic": "a", "event": "phx_close"}` + "\n" + strings.Repeat(keyed, 1500))
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/v1/publish/ordered", body)
+	req.Close = true
+	resp, err := (&http.Client{Transport: &http.Transport{}}).Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+
+	var got struct {
+		Published int
+		Refused   []struct{ Index int }
+	}
+	err = json.NewDecoder(resp.Body).Decode(&got)
+	refusedSecond := len(got.Refused) == 1 && got.Refused[0].Index == 1
+	if err != nil || resp.StatusCode != http.StatusUnprocessableEntity || got.Published != 1501 || !refusedSecond {
+		t.Errorf("got %s, %+v, %v", resp.Status, got, err)
+	}
+}
+
 // curls returns the curl commands of a documentation page.
 func curls(t *testing.T, page, address string) []string {
 	t.Helper()
@@ -231,7 +255,7 @@ func TestCurlCommandsOfTheDocumentation(t *testing.T) {
 	if second := <-received; !strings.Contains(second, `"payload":{"text":"from a backend"}`) {
 		t.Errorf("then received %s", second)
 	}
-	for i, want := range map[int]string{1: `"results"`, 3: `"channels"`, 4: `"connections"`, 5: `"key":"ada"`, 6: `"presences":1`, 7: `"online":["ada"]`, 8: `"/v1/publish"`} {
+	for i, want := range map[int]string{1: `"published":2`, 3: `"channels"`, 4: `"connections"`, 5: `"key":"ada"`, 6: `"presences":1`, 7: `"online":["ada"]`, 8: `"/v1/publish"`} {
 		if output := run(commands[i]); !strings.Contains(output, want) {
 			t.Errorf("%s: %s", commands[i], output)
 		}
