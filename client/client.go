@@ -2,7 +2,7 @@
 // reads their history, disconnects clients and lists online users, through any of several
 // routers.
 //
-//	c, err := client.New([]string{"r1:5000", "r2:5000"}, client.Options{})
+//	c, err := client.FromEnv() // or client.New([]string{"r1:5000", "r2:5000"}, client.Options{})
 //	_, err = c.Publish(ctx, "room:lobby", "message", map[string]string{"text": "hello"})
 //	for m, err := range c.Subscribe(ctx, client.Subscription{Topics: []string{"room:*"}}) { ... }
 //

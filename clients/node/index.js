@@ -1,6 +1,7 @@
 // Connects Node backends to Skein, through any of several routers.
 
 import "./bundled.js"; // before gRPC
+import { fromEnv } from "./environment.js";
 import { checkOptions } from "./options.js";
 import { extraPatience } from "./patience.js";
 import { pause } from "./pause.js";
@@ -33,6 +34,10 @@ export class Client {
     this.#routers = new Routers(addresses, { tls, apiKey, insecure, extra: this.#extra });
     this.#timeout = timeout;
     this.#allowDuplicates = allowDuplicates;
+  }
+
+  static fromEnv(options = {}) {
+    return new this(...fromEnv(options));
   }
 
   close() {

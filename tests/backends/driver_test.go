@@ -61,6 +61,7 @@ func (f *fleet) startDriver(client int, hosts []string, env ...string) *driver {
 	}
 	env = append([]string{
 		"SKEIN_ROUTERS=" + strings.Join(routers, ","), "SKEIN_URLS=" + strings.Join(urls, ","),
+		"SKEIN_ROUTER=" + strings.Join(routers, ","), "SKEIN_TLS_SERVER_NAME=skein.internal",
 		"SKEIN_TARGET=dns:///" + f.name + ":5000", "SKEIN_TLS_CA=" + f.ca, "SKEIN_API_KEY=" + f.key,
 		"SKEIN_HANDLER=" + f.handler(client), "RELEASE=" + *release,
 		"DRIVERS=" + filepath.Join(process.Root(), "tests/backends/drivers"),

@@ -3,7 +3,25 @@ var __create=Object.create;var __defProp=Object.defineProperty;var __getOwnPropD
 "object"||typeof from==="function"){for(let key of __getOwnPropNames(from))if(!__hasOwnProp.call(to,key)&&key!==except)__defProp(to,key,{get:()=>from[key],enumerable:!(desc=
 __getOwnPropDesc(from,key))||desc.enumerable})}return to};var __toESM=(mod,isNodeMode,target)=>(target=mod!=null?__create(__getProtoOf(mod)):{},__copyProps(isNodeMode||!mod||!mod.__esModule?__defProp(target,"default",{
 value:mod,enumerable:true}):target,mod));var __toCommonJS=mod=>__copyProps(__defProp({},"__esModule",{value:true}),mod);var index_exports={};__export(index_exports,{Client:()=>Client,SkeinError:()=>SkeinError,handlerService:()=>handlerService});module.exports=__toCommonJS(index_exports);var import_node_module=require("node:module");var import_node_process=require("node:process");try{if(typeof require==="function")require("node:process")}catch{globalThis.
-require=(0,import_node_module.createRequire)(import_node_process.execPath)}var import_node_console=__toESM(require("node:console"),1);var message=["idempotencyKey","excludeConnectionId","excludeUser","skipHistory","latestKey","tracepar\
+require=(0,import_node_module.createRequire)(import_node_process.execPath)}var import_node_fs=require("node:fs");var import_node_process2=__toESM(require("node:process"),1);function fromEnv(overrides){const routers=addresses();const options={
+apiKey:apiKey(),tls:tls(),insecure:insecure(),failureTimeout:patience(),...overrides};const remote=routers.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.
+test(address));const exposesKey=options.apiKey&&!options.tls&&!options.insecure&&remote;if(exposesKey){throw new TypeError(`API key without TLS to the remote ad\
+dress ${remote}; set SKEIN_TLS_CA, or SKEIN_INSECURE=true if you trust the network`)}return[routers,options]}function addresses(){const list=import_node_process2.default.
+env.SKEIN_ROUTER||"127.0.0.1:5000";const found=list.match(/[^,\s]+/g);if(found&&!/https?:\/\//.test(list))return found;throw new TypeError(`SKEIN_ROUTER is "${list}\
+"; set it to gRPC addresses, such as r1:5000,r2:5000`)}function apiKey(){const{SKEIN_API_KEY:key,SKEIN_API_KEY_FILE:path}=import_node_process2.default.env;if(!path)
+return key||void 0;if(key)throw new TypeError("SKEIN_API_KEY and SKEIN_API_KEY_FILE are both set; remove one of them");const newest=read("SKEIN_API_KEY_FILE").trim().
+split("\n").at(-1);if(!newest)throw new TypeError(`SKEIN_API_KEY_FILE: ${path} is empty; write the API key into it`);return newest}function tls(){const{SKEIN_TLS_CA,
+SKEIN_TLS_SERVER_NAME,SKEIN_TLS_CERT,SKEIN_TLS_KEY}=import_node_process2.default.env;if(!SKEIN_TLS_CA){const stray=["SKEIN_TLS_SERVER_NAME","SKEIN_TLS_CERT","SK\
+EIN_TLS_KEY"].find(name=>import_node_process2.default.env[name]);if(stray)throw new TypeError(`${stray} is set without SKEIN_TLS_CA; set that to the fleet's ca.\
+crt`);return void 0}const ca=read("SKEIN_TLS_CA");if(!ca.includes("-----BEGIN CERTIFICATE-----")){throw new TypeError("SKEIN_TLS_CA: the file has no certificate\
+ as PEM; name the fleet's ca.crt")}if(Boolean(SKEIN_TLS_CERT)!==Boolean(SKEIN_TLS_KEY)){throw new TypeError("only one of SKEIN_TLS_CERT and SKEIN_TLS_KEY is set\
+; set both, or neither")}const own=SKEIN_TLS_CERT?{cert:read("SKEIN_TLS_CERT"),key:read("SKEIN_TLS_KEY")}:{};return{ca,servername:SKEIN_TLS_SERVER_NAME||void 0,
+...own}}function read(name){let code;try{return(0,import_node_fs.readFileSync)(import_node_process2.default.env[name]??"","utf8")}catch(error){code=error.code}throw new TypeError(
+`${name}: ${code}; set it to the path of a readable file`)}function insecure(){const text=import_node_process2.default.env.SKEIN_INSECURE||"false";if(/^(1|t|true)$/i.
+test(text))return true;if(/^(0|f|false)$/i.test(text))return false;throw new TypeError(`SKEIN_INSECURE is "${text}"; set it to true or false`)}function patience(){
+const text=import_node_process2.default.env.SKEIN_FAILURE_TIMEOUT||"3s";const[,amount,unit]=/^([\d.]+)(m?s)$/.exec(text)??[];const milliseconds=Number(amount)*(unit===
+"s"?1e3:1);if(milliseconds>=3e3&&milliseconds<=2e4)return milliseconds;throw new TypeError(`SKEIN_FAILURE_TIMEOUT is "${text}"; set it to failure_timeout of the\
+ fleet, from 3s to 20s`)}var import_node_console=__toESM(require("node:console"),1);var message=["idempotencyKey","excludeConnectionId","excludeUser","skipHistory","latestKey","tracepar\
 ent","tracestate"];var known={Client:["tls","apiKey","insecure","timeout","failureTimeout","allowDuplicates"],publish:message,publishBatch:["topic","event","pay\
 load",...message],subscribe:["topics","since","signal","onSubscribed","onInterrupted","onGap"],watchPresences:["signal","onInterrupted"],history:["since","limit"],
 disconnect:["user","connectionId","reason"],closeChannels:["user","connectionId","allUsers","reason"]};var harmless={publish:["baggage"],publishBatch:["baggage",
@@ -19,9 +37,9 @@ for(let i=1;i<=a.length;i++){const above=rows[i-1];const row=[i];for(let j=1;j<=
 "number"&&value>=DEFAULT&&value<=MAX)return Math.round(value-DEFAULT);throw new TypeError(`failureTimeout must be a number from ${DEFAULT} to ${MAX}, got ${(0,import_node_util.inspect)(
 value)}; set it to failure_timeout of the fleet, in milliseconds`)}var import_promises=require("node:timers/promises");var FIRST_PAUSE=50;var MAX_PAUSE=2e3;async function pause(times,deadline,signal){const longest=Math.min(FIRST_PAUSE*
 2**times,MAX_PAUSE);const wait=longest/2*(1+Math.random());const left=deadline-Date.now();await(0,import_promises.setTimeout)(Math.max(0,Math.min(wait,left)),void 0,
-{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var import_node_os=require("node:os");var import_grpc_js2=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var import_node_perf_hooks=require("node:perf_hooks");var import_node_stream=require("node:stream");var import_node_timers=require("node:timers");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);var import_node_process2=require("node:process");var prepared=new WeakSet;function outlastGoaway(client){const{internalChannel}=client.getChannel();for(const subchannel of internalChannel?.
+{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var import_node_os=require("node:os");var import_grpc_js2=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var import_node_perf_hooks=require("node:perf_hooks");var import_node_stream=require("node:stream");var import_node_timers=require("node:timers");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);var import_node_process3=require("node:process");var prepared=new WeakSet;function outlastGoaway(client){const{internalChannel}=client.getChannel();for(const subchannel of internalChannel?.
 wrappedSubchannels??[]){const session=subchannel.getRealSubchannel?.().transport?.session;if(!session||prepared.has(session))continue;prepared.add(session);session.
-once("goaway",()=>Object.assign(session,{ping:skipPing}))}}function skipPing(acknowledged){(0,import_node_process2.nextTick)(acknowledged,null);return true}var QUIET_TRIPS=30;var MIN_QUIET=1e3;var MAX_QUIET=5e3;var HEAD_START=250;var MAX_TRIP=1e3;var CONNECT_TIMEOUT=2e3;var{READY,TRANSIENT_FAILURE}=import_grpc_js.default.
+once("goaway",()=>Object.assign(session,{ping:skipPing}))}}function skipPing(acknowledged){(0,import_node_process3.nextTick)(acknowledged,null);return true}var QUIET_TRIPS=30;var MIN_QUIET=1e3;var MAX_QUIET=5e3;var HEAD_START=250;var MAX_TRIP=1e3;var CONNECT_TIMEOUT=2e3;var{READY,TRANSIENT_FAILURE}=import_grpc_js.default.
 connectivityState;var withoutResponse=[import_grpc_js.default.status.CANCELLED,import_grpc_js.default.status.DEADLINE_EXCEEDED,import_grpc_js.default.status.UNAVAILABLE];
 var trips=new Map;function checkHealth(client,options,done){const empty=()=>Buffer.alloc(0);return client.makeUnaryRequest("/grpc.health.v1.Health/Check",empty,
 empty,{},options,done)}var Connection=class{#address;#open;#metadata;#current;#users=new Map;#gauged;#used=0;#closed=false;#endCheck;#waiting;#overdue=false;constructor(address,open,metadata){
@@ -36,9 +54,9 @@ return import_grpc_js.default.credentials.createFromMetadataGenerator((_,done)=>
 now();const left=deadline-now;const paused=Math.abs(now-this.#used)>Math.min(Math.max(QUIET_TRIPS*this.#trip,MIN_QUIET),MAX_QUIET);this.#used=now;if(paused&&!this.#endCheck&&
 trips.has(this.#address))this.#check(this.#trip+Math.min(HEAD_START,left/4));const waiting=this.#waiting;const hasty=left<=3*this.#trip;if(!waiting||hasty&&!this.#overdue)
 return send();meanwhile?.();return new Promise(resolve=>{const proceed=intact=>{(0,import_node_timers.clearTimeout)(timer);resolve(send(intact))};const timer=(0,import_node_timers.setTimeout)(
-()=>{waiting.delete(proceed);this.#overdue=true;resolve(late(left<=CONNECT_TIMEOUT));this.#finishClosing()},Math.min(left,CONNECT_TIMEOUT));waiting.add(proceed)})}#check(patience){
+()=>{waiting.delete(proceed);this.#overdue=true;resolve(late(left<=CONNECT_TIMEOUT));this.#finishClosing()},Math.min(left,CONNECT_TIMEOUT));waiting.add(proceed)})}#check(patience2){
 const first=this.#acquire(this.#current);const checking=new AbortController;let sent=Infinity;let timer;const credentials=this.#credentials(()=>{sent=import_node_perf_hooks.performance.
-now();timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience)});const responded=error=>{if(checking.signal.aborted)return;trips.
+now();timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience2)});const responded=error=>{if(checking.signal.aborted)return;trips.
 set(this.#address,Math.min(Math.max(this.#trip,import_node_perf_hooks.performance.now()-sent),MAX_TRIP));this.#use(first,error?.code!==import_grpc_js.default.status.
 UNAVAILABLE);this.#endCheck?.()};const call=checkHealth(first,{credentials},responded);this.#waiting=new Set;this.#overdue=false;this.#endCheck=()=>{this.#endCheck=
 void 0;checking.abort();(0,import_node_timers.clearTimeout)(timer);call.cancel();this.#release(first)}}#trySecond(signal){if(signal.aborted)return;const second=this.#acquire(
@@ -130,7 +148,7 @@ return Object.assign(Object.create(connector),overrides)}var import_node_timers3
 begin;this.#safe=safe}get waiting(){return this.#open.size>0}async next(){if(!this.#safe)return this.#begin().outcome;for(;;){const latest=this.#open.size<MAX_OPEN?
 this.#begin():void 0;if(latest)this.#open.add(latest);const ended=await this.#first(latest!==void 0);if(ended){this.#open.delete(ended);return ended.outcome}latest?.
 failover()}}#first(limited2){return new Promise(resolve=>{const timer=limited2?(0,import_node_timers3.setTimeout)(()=>resolve(void 0),HEDGE_TIME):void 0;for(const attempt of this.#open){
-void attempt.outcome.then(()=>{(0,import_node_timers3.clearTimeout)(timer);resolve(attempt)})}})}end(){for(const attempt of this.#open)attempt.cancel()}};var import_node_tls=require("node:tls");function bearer(apiKey){const key=String(apiKey).trim();if(/^[ -~]+$/.test(key))return`Bearer ${key}`;if(key==="")throw new TypeError(
+void attempt.outcome.then(()=>{(0,import_node_timers3.clearTimeout)(timer);resolve(attempt)})}})}end(){for(const attempt of this.#open)attempt.cancel()}};var import_node_tls=require("node:tls");function bearer(apiKey2){const key=String(apiKey2).trim();if(/^[ -~]+$/.test(key))return`Bearer ${key}`;if(key==="")throw new TypeError(
 "apiKey has only white space");if(key.includes("\n")){throw new TypeError("apiKey has several lines; if its file has several keys, pass the last one")}throw new TypeError(
 "apiKey has a character that is not printable ASCII")}function secureContext(options){let reason;try{return(0,import_node_tls.createSecureContext)(options)}catch(error){
 const{code,message:message2}=error;if(!code?.startsWith("ERR_INVALID_ARG_"))throw error;reason={code,message:message2.replace(/\. Received .*/s,"")}}throw Object.
@@ -151,15 +169,15 @@ address,hint})=>new SkeinError(`no connection to ${address} within ${CONNECT_TIM
 NAL","ABORTED","DATA_LOSS"]);function statusError({code,message:message2,details},sent=true){const name=import_grpc_js2.default.status[code]??"UNKNOWN";const uncertain=sent&&
 (name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(message2,{code:name,uncertain})}function notPublished({type_url:type,
 value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISH\
-ED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses,{tls,apiKey,insecure,extra=0}){if(!Array.isArray(addresses)||addresses.
-length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.
-test(address));if(apiKey&&!tls&&!insecure&&remote){throw new TypeError(`API key without TLS to the remote address ${remote}; set tls, or set insecure if you tru\
-st the network`)}const metadata=new import_grpc_js2.default.Metadata;if(apiKey)metadata.set("authorization",bearer(apiKey));const{servername,...context}=tls??{};
-const credentials=limitHandshakes(tls?import_grpc_js2.default.credentials.createFromSecureContext(secureContext(context)):import_grpc_js2.default.credentials.createInsecure());
-const options={...channelOptions,"grpc.keepalive_timeout_ms":PING_TIMEOUT+extra,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=addresses.
-map(address=>{const proxy=proxyVariable(address);const own={...options,"grpc.enable_http_proxy":proxy?1:0};const open=more=>new RouterService(address,credentials,
-{...own,...more});const hint=proxy?` (the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})`:"";return{address,connection:new Connection(
-address,open,metadata),hint}});this.#current=Math.floor(Math.random()*addresses.length)}get count(){return this.#routers.length}get closing(){return this.#closing.
+ED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses2,{tls:tls2,apiKey:apiKey2,insecure:insecure2,extra=0}){if(!Array.isArray(
+addresses2)||addresses2.length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses2.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.
+test(address));if(apiKey2&&!tls2&&!insecure2&&remote){throw new TypeError(`API key without TLS to the remote address ${remote}; set tls, or set insecure if you \
+trust the network`)}const metadata=new import_grpc_js2.default.Metadata;if(apiKey2)metadata.set("authorization",bearer(apiKey2));const{servername,...context}=tls2??
+{};const credentials=limitHandshakes(tls2?import_grpc_js2.default.credentials.createFromSecureContext(secureContext(context)):import_grpc_js2.default.credentials.
+createInsecure());const options={...channelOptions,"grpc.keepalive_timeout_ms":PING_TIMEOUT+extra,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=
+addresses2.map(address=>{const proxy=proxyVariable(address);const own={...options,"grpc.enable_http_proxy":proxy?1:0};const open=more=>new RouterService(address,
+credentials,{...own,...more});const hint=proxy?` (the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})`:"";return{address,connection:new Connection(
+address,open,metadata),hint}});this.#current=Math.floor(Math.random()*addresses2.length)}get count(){return this.#routers.length}get closing(){return this.#closing.
 signal}close(){this.#closing.abort();for(const{connection}of this.#routers)connection.close()}current(){const from=this.#current;const failover=()=>{if(this.#current===
 from)this.#current++};return{...this.#routers[from%this.count],failover}}async call(method,request,{deadline,repeat=false,hedge=false,waits=false}){const attempts=new Hedging(
 ()=>this.#attempt(method,request,deadline),hedge);let failure;let uncertain=false;let broken=0;try{for(let tries=1;;tries++){const{response,error,router}=await attempts.
@@ -186,8 +204,8 @@ closing,current:()=>routers.current(),async*receive(router,method,request,signal
 ()=>due&&++seconds>limit&&silent.abort(),1e3).unref();const end=()=>silent.abort();signal.addEventListener("abort",end);try{for await(const response of routers.
 receive(router,method,request,silent.signal)){if(response.message)limit=silence;if(response.error&&seconds>limit){limit=Math.min(2*limit,MAX_SILENCE);Object.assign(
 response.error,{code:"UNAVAILABLE",message:"the router has stopped responding"})}due=false;yield response;seconds=0;due=Boolean(response.resumeToken)}}finally{clearInterval(
-ticks);signal.removeEventListener("abort",end)}}}}var Interruptions=class{moving=false;#resumable=false;#withheld;#onInterrupted;#patience;constructor(onInterrupted,patience){
-this.#patience=patience;this.#onInterrupted=onInterrupted}async failed(error){const resumable=this.#resumable;this.#resumable=false;if(resumable&&!lossCodes.has(
+ticks);signal.removeEventListener("abort",end)}}}}var Interruptions=class{moving=false;#resumable=false;#withheld;#onInterrupted;#patience;constructor(onInterrupted,patience2){
+this.#patience=patience2;this.#onInterrupted=onInterrupted}async failed(error){const resumable=this.#resumable;this.#resumable=false;if(resumable&&!lossCodes.has(
 error.code)){this.#withheld={error,at:Date.now()}}else if(!(this.#withheld&&this.moving&&Date.now()-this.#withheld.at<this.#patience)){await this.#reportWithheld();
 await this.#onInterrupted?.(error)}}async subscribed({subscribed,resumeToken}){if(!subscribed?.continued)await this.#reportWithheld();this.#withheld=void 0;this.#resumable=
 Boolean(resumeToken);this.moving=false}async#reportWithheld(){const withheld=this.#withheld;this.#withheld=void 0;if(withheld)await this.#onInterrupted?.(withheld.
@@ -206,12 +224,13 @@ receive(router,method,request(),stop)){if(stop.aborted)return;active||=Boolean(r
 const error=last?.error;if(finalCodes.has(error.code))throw error.during(`${method} through ${router.address}`);if(lossCodes.has(error.code)||import_node_perf_hooks2.performance.
 now()-began>=STEADY_TIME)brief=0;failures=active?brief++:failures+1;if(onInterrupted)await onInterrupted(error);else if(failures===QUIET_ROUNDS*routers.count){import_node_console2.default.
 warn(`@skein-mesh/server: ${method} through ${router.address} keeps failing, retrying: ${error.message}`)}if(!active||!lossCodes.has(error.code))router.failover();
-if(active||failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#extra;#allowDuplicates;constructor(addresses,options={}){
-checkOptions("Client",options);const{tls,apiKey,insecure=false,timeout,failureTimeout,allowDuplicates=false}=options;this.#extra=extraPatience(failureTimeout);this.#routers=
-new Routers(addresses,{tls,apiKey,insecure,extra:this.#extra});this.#timeout=timeout;this.#allowDuplicates=allowDuplicates}close(){this.#routers.close()}async publish(topic,event,payload,options={}){
-checkOptions("publish",options);const message2=encode({...options,topic,event,payload});const limits={deadline:this.#deadline([message2]),...this.#retries([message2]),
-waits:true};try{return receipt(await this.#routers.call("publish",message2,limits))}catch(error){throw error.during(publishing(message2))}}async publishBatch(messages){
-messages.forEach(message2=>checkOptions("publishBatch",message2));const encoded=messages.map(encode);const deadline=this.#deadline(encoded);const results=[];for(const batch of batches(
+if(active||failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#extra;#allowDuplicates;constructor(addresses2,options={}){
+checkOptions("Client",options);const{tls:tls2,apiKey:apiKey2,insecure:insecure2=false,timeout,failureTimeout,allowDuplicates=false}=options;this.#extra=extraPatience(
+failureTimeout);this.#routers=new Routers(addresses2,{tls:tls2,apiKey:apiKey2,insecure:insecure2,extra:this.#extra});this.#timeout=timeout;this.#allowDuplicates=
+allowDuplicates}static fromEnv(options={}){return new this(...fromEnv(options))}close(){this.#routers.close()}async publish(topic,event,payload,options={}){checkOptions(
+"publish",options);const message2=encode({...options,topic,event,payload});const limits={deadline:this.#deadline([message2]),...this.#retries([message2]),waits:true};
+try{return receipt(await this.#routers.call("publish",message2,limits))}catch(error){throw error.during(publishing(message2))}}async publishBatch(messages){messages.
+forEach(message2=>checkOptions("publishBatch",message2));const encoded=messages.map(encode);const deadline=this.#deadline(encoded);const results=[];for(const batch of batches(
 encoded))results.push(...await this.#publishWithRetries(batch,deadline));const errors=results.flatMap(({error})=>error??[]);if(errors.length===0)return results;
 const first=errors.slice(0,3).map(({message:message2})=>message2).join("; ");throw new SkeinError(`${errors.length} of ${messages.length} messages were not publ\
 ished: ${first}`,{code:errors[0].code,uncertain:errors.some(({uncertain})=>uncertain),results})}#deadline(messages){const usual=messages.some(message2=>this.#repeatable(

@@ -167,6 +167,13 @@ export class Client {
   /** The addresses are those of some routers, such as `["r1:5000", "r2:5000"]`. The client connects with the first call. */
   constructor(addresses: string[], options?: ClientOptions);
 
+  /**
+   * Returns a client for the fleet that the environment variables of the command line and Docker Compose describe:
+   * `SKEIN_ROUTER`, `SKEIN_API_KEY` or `SKEIN_API_KEY_FILE`, `SKEIN_TLS_CA`, `SKEIN_TLS_SERVER_NAME`, `SKEIN_TLS_CERT`,
+   * `SKEIN_TLS_KEY`, `SKEIN_INSECURE` and `SKEIN_FAILURE_TIMEOUT`. The options take precedence over them.
+   */
+  static fromEnv(options?: ClientOptions): Client;
+
   /** Sends a message to all subscribers of a topic. The promise resolves when the owner of the topic has accepted it. */
   publish(topic: string, event: string, payload?: Payload, options?: PublishOptions): Promise<Receipt>;
 

@@ -11,7 +11,9 @@ const { SKEIN_ROUTERS, SKEIN_TLS_CA, SKEIN_API_KEY, SKEIN_HANDLER, SKEIN_TIMEOUT
 const tls = { ca: readFileSync(SKEIN_TLS_CA), servername: "skein.internal" };
 const timeout = SKEIN_TIMEOUT ? Number(SKEIN_TIMEOUT) : undefined;
 const failureTimeout = 1000 * parseInt(process.env.SKEIN_FAILURE_TIMEOUT) || undefined;
-const skein = new Client(SKEIN_ROUTERS.split(","), { tls, apiKey: SKEIN_API_KEY, timeout, failureTimeout });
+const skein = Client.fromEnv
+  ? Client.fromEnv({ timeout })
+  : new Client(SKEIN_ROUTERS.split(","), { tls, apiKey: SKEIN_API_KEY, timeout, failureTimeout }); // with -release
 const describe = ({ code, message }) => `${code} ${JSON.stringify(message)}`;
 
 const server = new grpc.Server();

@@ -209,7 +209,8 @@ for (const page of ["clients/node/README.md", "docs/backends.md"]) {
   test(`Node publishes and subscribes: ${page}`, async (t) => {
     const { skein, router, subscribed } = await backend(t);
     const seen = [];
-    const ended = run(page, "skein.publish", { Client: function () { return skein; }, console: { log: (...args) => seen.push(args) } });
+    const stand = Object.assign(function () { return skein; }, { fromEnv: () => skein });
+    const ended = run(page, "skein.publish", { Client: stand, console: { log: (...args) => seen.push(args) } });
     for (const id of [1, 2]) {
       await subscribed(id);
       await publish(id);
