@@ -79,7 +79,7 @@ func TestCommandsOfTheJavaPage(t *testing.T) {
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(patience))
 	for _, step := range []struct{ ref, frame, want string }{
-		{"0", `["0","0","order:2","phx_join",{}]`, `"reason":"not allowed for this user"`},
+		{"0", `["1","0","order:2","phx_join",{}]`, `"reason":"not allowed for this user"`},
 		{"1", `["1","1","order:1","phx_join",{}]`, `"status":"ok"`},
 		{"2", `["1","2","order:1","cancel",{}]`, `"reason":"unknown event"`},
 		{"3", `["1","3","order:1","note",{"text":"ring twice"}]`, `"status":"ok"`},
