@@ -15,7 +15,8 @@ final class Orders {
         .build()
         .start();
     try {
-      System.out.println("published " + skein.publish("order:1", "status", "{\"paid\": true}"));
+      String cursor = skein.publish("order:1", "status", "{\"paid\": true}", "order-1-paid");
+      System.out.println("published " + cursor);
       skein.subscribe("order:*",
           () -> System.out.println("subscribed; load the orders from your database now"),
           message -> System.out.println(message.getTopic() + " " + message.getPayload().getJson()));

@@ -6,7 +6,6 @@ import io.grpc.Status.Code;
 import io.grpc.StatusRuntimeException;
 import java.util.Iterator;
 import java.util.Set;
-import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
@@ -41,13 +40,13 @@ final class Skein {
     this.router = RouterServiceGrpc.newBlockingStub(channel);
   }
 
-  /** Publishes a message once, even if a router fails, and returns its cursor. */
-  String publish(String topic, String event, String json) throws InterruptedException {
+  /** Publishes a message once for each key, even if a router fails, and returns its cursor. */
+  String publish(String topic, String event, String json, String key) throws InterruptedException {
     PublishRequest request = PublishRequest.newBuilder()
         .setTopic(topic)
         .setEvent(event)
         .setPayload(Payload.newBuilder().setJson(json))
-        .setIdempotencyKey(UUID.randomUUID().toString())
+        .setIdempotencyKey(key)
         .build();
     Deadline giveUp = Deadline.after(30 + Routers.EXTRA_SECONDS, TimeUnit.SECONDS);
     for (int failures = 0; ; failures++) {

@@ -32,7 +32,7 @@ final class Driver {
 
   private static void publish(Skein skein, String id, int bytes, String topic) {
     try {
-      skein.publish(topic, "e", JSON.toJson(Map.of("id", id, "pad", "x".repeat(bytes))));
+      skein.publish(topic, "e", JSON.toJson(Map.of("id", id, "pad", "x".repeat(bytes))), id);
       System.out.println("ok " + id);
     } catch (StatusRuntimeException error) {
       System.out.println("failed " + id + " " + describe(error));
