@@ -30,6 +30,7 @@ export class Reader {
       PATH: `${binaries}:${process.env.PATH}`,
       SKEIN_BIN: "",
       SKEIN_LISTEN: `${host}:4000`,
+      SKEIN_ROUTER: `${host}:5000`,
     };
   }
 
