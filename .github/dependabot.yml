@@ -36,7 +36,7 @@ updates:
       - dependency-name: react*-18
 
   - package-ecosystem: pip
-    directory: /examples/python-inbox
+    directories: [/clients/python, /examples/python-inbox]
     schedule: {interval: weekly}
 
   - package-ecosystem: gradle

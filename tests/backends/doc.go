@@ -1,5 +1,6 @@
 // Package backends runs the same failures against every way of calling the routers: the Go client, the Node
-// package, the HTTP API, and the Python and Java code of the manual, each with its default settings.
+// package, the HTTP API, the Python and Java code of the manual, and both clients of the Python package, each with its
+// default settings.
 //
 // In each scenario, one driver for each client publishes with idempotency keys, and subscribes to the messages of all
 // drivers. The tests print a table of failed calls and missed messages:

@@ -29,6 +29,9 @@ var clients = []client{
 		exec node "$DRIVERS/http.mjs" $old`},
 	{"python", "", `cd python && PYTHONPATH=. exec "$DRIVERS/../../../.ci/tool" python3 -B "$DRIVERS/python.py"`},
 	{"java", "", `cd java && exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp orders.jar Driver`},
+	{"package", "", packageDriver + "sync"},
+	// As in Compose, one name has the addresses of all routers.
+	{"asyncio", "", `SKEIN_URLS= SKEIN_ROUTER=$SKEIN_TARGET ` + packageDriver + "asyncio"},
 }
 
 // driver is the process of one client, and what it has reported.

@@ -33,6 +33,9 @@ func TestMain(m *testing.M) {
 	if _, err := os.Stat(filepath.Join(*release, "docs/java.md")); err != nil {
 		clients = slices.DeleteFunc(clients, func(c client) bool { return c.name == "java" }) // 0.6.0 has no guide
 	}
+	if _, err := os.Stat(filepath.Join(*release, "clients/python")); err != nil {
+		clients = slices.DeleteFunc(clients, func(c client) bool { return usesPackage(c.name) })
+	}
 	if os.Getenv(rerun.Inside) != "" {
 		code := namespaces.Run(m)
 		results.print(os.Stdout)
@@ -63,15 +66,20 @@ func runOutside(m *testing.M) (code int, err error) {
 	return namespaces.Run(m), nil
 }
 
-// buildDrivers compiles the drivers for Go and Java, and follows docs/python.md.
+// buildDrivers compiles the drivers for Go and Java, installs the Python package, and follows
+// docs/python-grpc.md.
 func buildDrivers() error {
-	page, err := os.ReadFile(filepath.Join(*release, "docs/python.md"))
+	page, err := os.ReadFile(filepath.Join(*release, "docs/python-grpc.md"))
+	if errors.Is(err, os.ErrNotExist) {
+		page, err = os.ReadFile(filepath.Join(*release, "docs/python.md")) // its name up to 0.14.0
+	}
 	if err != nil {
 		return err
 	}
 	generate := blocks(string(page), "sh")[0]
 	generate = strings.Replace(generate, "skein/payload/", "skein/handler/v1/handler.proto skein/payload/", 1)
 	scripts := []string{
+		installPackage,
 		`cd "$RELEASE" && go build -o "$BUILT_DRIVERS/goclient" "$ROOT/tests/backends/drivers/goclient/main.go"`,
 		`[ ! -e "$RELEASE/docs/java.md" ] ||
 			"$ROOT/examples/java-orders/build" java "$ROOT/tests/backends/drivers/Driver.java"`,

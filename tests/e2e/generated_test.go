@@ -23,10 +23,10 @@ const callerTopics = `[{topics: "room:*", join: open, push: relay, history: {siz
 // tool runs a pinned program, such as a Python with grpcio.
 func tool() string { return filepath.Join(process.Root(), ".ci/tool") }
 
-// pythonProject follows docs/python.md in a new folder, and returns the folder and the page.
+// pythonProject follows docs/python-grpc.md in a new folder, and returns the folder and the page.
 func pythonProject(t *testing.T) (dir, page string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(process.Root(), "docs", "python.md"))
+	text, err := os.ReadFile(filepath.Join(process.Root(), "docs", "python-grpc.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

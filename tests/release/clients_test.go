@@ -25,7 +25,15 @@ const dartInstall = `
 	"$ROOT/.ci/tool" dart --suppress-analytics pub get
 	"$ROOT/.ci/tool" dart --suppress-analytics compile kernel send.dart`
 
-// applications install a client in an empty folder, and send to the mount $1 or the router $2.
+// pipInstall takes httpx and the build backend from the pinned Python.
+const pipInstall = `"$ROOT/.ci/tool" python-web -m pip install --no-index --no-deps --no-build-isolation --target . `
+
+const (
+	pythonSend    = `"$ROOT/.ci/tool" python-web - "$3" <"$DATA/publish.py"`
+	pythonLicence = `; ln -s skein_mesh-*.dist-info info`
+)
+
+// applications install a client in an empty folder, and send to the mount $1, the router $2 or the HTTP API $3.
 var applications = []struct {
 	name, install, send string
 	licence             string // its path in the folder
@@ -52,6 +60,15 @@ var applications = []struct {
 		name:    "Dart from git",
 		install: `source="{git: {url: 'file://$CLONE', path: clients/dart, ref: v$VERSION}}"` + dartInstall + `; ln -s "$PUB_CACHE"/git/skein-* git`,
 		send:    `"$ROOT/.ci/tool" dart send.dill "$1"`, licence: "git/clients/dart/LICENSE",
+	},
+	{
+		name: "Python", install: pipInstall + `"$FILES/skein_mesh-$VERSION-py3-none-any.whl"` + pythonLicence,
+		send: pythonSend, licence: "info/licenses/LICENSE",
+	},
+	{
+		name:    "Python from git",
+		install: pipInstall + `"git+file://$CLONE@v$VERSION#subdirectory=clients/python"` + pythonLicence,
+		send:    pythonSend, licence: "info/licenses/LICENSE",
 	},
 	{
 		name: "Kotlin",
@@ -83,7 +100,7 @@ func (r *rehearsal) clients(t *testing.T) {
 			if app.documented {
 				r.checkLinks(t, filepath.Join(dir, filepath.Dir(app.licence)))
 			}
-			receives(t, edge, func() { r.run(t, dir, "timeout 5m "+app.send, "ws://"+edge+"/socket", router) })
+			receives(t, edge, func() { r.run(t, dir, "timeout 5m "+app.send, "ws://"+edge+"/socket", router, "http://"+a[2]) })
 		})
 	}
 }

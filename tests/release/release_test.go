@@ -93,7 +93,7 @@ func (r *rehearsal) complete(t *testing.T) {
 	const want = `NOTES.md SHA256SUMS provenance.json skein-V-amd64.deb skein-V-linux-amd64-image.tar skein-V-linux-amd64.tar.gz skein-V.tgz
 		skein-client-V.jar skein-dart-client-V.tar.gz skein-edge-V-linux-amd64-image.tar skein-go-client-V.tar.gz skein-mesh-client-V.tgz
 		skein-mesh-server-V.tgz skein-presence-V-linux-amd64-image.tar skein-router-V-linux-amd64-image.tar
-		skein-site-V.tar.gz`
+		skein-site-V.tar.gz skein_mesh-V-py3-none-any.whl`
 	got := r.run(t, r.published, "sha256sum --check --quiet SHA256SUMS; LC_ALL=C ls -A")
 	if strings.ReplaceAll(got, r.version, "V") != strings.Join(strings.Fields(want), "\n") {
 		t.Errorf("the release has:\n%s", got)

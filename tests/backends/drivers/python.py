@@ -1,4 +1,4 @@
-"""The driver for the code of docs/python.md, see ../doc.go.
+"""The driver for the code of docs/python-grpc.md, see ../doc.go.
 
 It runs in a folder with the generated package, and with that code in page.py.
 """

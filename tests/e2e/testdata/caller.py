@@ -6,6 +6,7 @@ with the generated package, and with the code of the manual in page.py.
 
 import itertools
 import json
+import multiprocessing
 import os
 import queue
 import sys
@@ -41,21 +42,27 @@ def manual():
     """Each call publishes a number, and must receive exactly that number next."""
     import page
 
+    worker = multiprocessing.get_context("fork").Process(target=page.publish, args=["room:fork", "n", {}], daemon=True)
+    worker.start()
+    worker.join(60)
+    assert worker.exitcode == 0, "a process that was forked after the import cannot publish"
+
     received = queue.Queue()
-    since = page.publish("room:page", "n", {})
     numbers = itertools.count()
 
     def read():
-        for message in page.follow("room:page", since):
+        for message in page.subscribe("room:page", since=""):
             received.put(message and json.loads(message.payload.json))
 
     def call():
         sent = {"n": next(numbers)}
-        page.publish("room:page", "n", sent)
+        for _ in range(2):
+            page.publish("room:page", "n", sent, key=f"number-{sent['n']}")
         got = received.get(timeout=60)
         assert got == sent, f"published {sent}, but received {got}"
 
     threading.Thread(target=read, daemon=True).start()
+    assert received.get(timeout=60) is None, "the subscription does not report its start"
     return [call]
 
 
