@@ -1,28 +1,23 @@
 """The routes that Skein calls."""
 
-import hmac
 import os
-import time
-from base64 import b64decode, b64encode
 
 from flask import Blueprint, abort, request
+from skein_mesh import SkeinError, verify
 
 from . import tickets
 from .db import Json, transaction
 from .login import current_user
 
-SECRET = b64decode(os.environ["SKEIN_HANDLER_SECRET"].removeprefix("whsec_"))
+SECRET = os.environ["SKEIN_HANDLER_SECRET"]
 routes = Blueprint("skein", __name__, url_prefix="/skein")
 
 
 @routes.before_request
 def verify_signature() -> None:
-    """Check a signature of Standard Webhooks, as the package standardwebhooks does."""
-    sent = request.headers.get("webhook-timestamp", 0, type=int)
-    content = f"{request.headers.get('webhook-id')}.{sent}.".encode() + request.get_data()
-    expected = b"v1," + b64encode(hmac.digest(SECRET, content, "sha256"))
-    signatures = request.headers.get("webhook-signature", "").encode().split()
-    if not any(hmac.compare_digest(expected, s) for s in signatures) or abs(time.time() - sent) > 300:
+    try:
+        verify(SECRET, request.headers, request.get_data())
+    except SkeinError:
         abort(400, "The signature is invalid.")  # 401 would look like a rejected user
 
 

@@ -103,7 +103,7 @@ describe("the inbox, started by its command", () => {
     const [listen, http, grpc, presence] = await addresses(4);
     const config = path.join(inbox.folder, "skein.yaml");
     writeFileSync(config, inbox.config);
-    Object.assign(inbox.env, { INBOX_SOCKET: `ws://${listen}/socket`, INBOX_ROUTERS: `http://${http}` });
+    Object.assign(inbox.env, { INBOX_SOCKET: `ws://${listen}/socket`, SKEIN_URLS: `http://${http}` });
     run = inbox.spawn("./run", "--config", config, "--listen", listen, "--http", http, "--grpc", grpc, "--presence-grpc", presence, "--events-grace", "2s");
     edge = `http://${listen}`;
     ada = await inbox.logIn("Ada");
@@ -238,8 +238,8 @@ test("no lost reply and no false notice while all processes restart and an edge 
   const proxy = await new Proxy(() => [edge.host], { webSockets: true }).start();
   t.after(() => inbox.stop().finally(() => Promise.all([proxy.stop(), fleet.stop()])));
   [edge] = (await fleet.start()).edges;
-  Object.assign(inbox.env, { SKEIN_HANDLER_SECRET: secret, INBOX_SOCKET: proxy.socket, INBOX_ROUTERS: fleet.routers.map(({ http }) => `http://${http}`).join() });
-  inbox.env.INBOX_API_KEY = apiKey;
+  Object.assign(inbox.env, { SKEIN_HANDLER_SECRET: secret, INBOX_SOCKET: proxy.socket, SKEIN_URLS: fleet.routers.map(({ http }) => `http://${http}`).join() });
+  inbox.env.SKEIN_API_KEY = apiKey;
   await once(inbox.spawn("./python", "-m", "inbox.db"), "exit");
   const programs = [inbox.spawn("./python", "-m", "flask", "--app", "inbox.app", "run"), inbox.spawn("./python", "-m", "inbox.outbox")];
 
