@@ -17,6 +17,7 @@ from ._errors import SkeinError
 log = logging.getLogger("skein_mesh")
 
 CONNECT_SECONDS = 2
+RETRY_CONNECT_SECONDS = 5  # so that the handshake with a slow router or proxy can succeed
 LOOKUP_SECONDS = 10  # for which an address is used before its name is resolved again
 STEADY_SECONDS = 1  # after which an attempt ends the backoff of earlier ones
 
@@ -103,7 +104,8 @@ class Attempts:
         self._turn = self._routers.turn
         self._began = time.monotonic()
         seconds = min(seconds, max(self._deadline - self._began, 1))  # The last one needs time to fail with its cause.
-        return {"connect": min(seconds, CONNECT_SECONDS), "read": seconds, "write": seconds}
+        connect = RETRY_CONNECT_SECONDS if self._failures else CONNECT_SECONDS
+        return {"connect": min(seconds, connect), "read": seconds, "write": seconds}
 
     def failed(self, cause: Exception) -> float:
         """Return the pause before the next attempt, or raise a SkeinError if there is none."""
