@@ -55,15 +55,16 @@ func (c Config) omitsConnect() bool {
 }
 
 func (c Config) omittedConnect() conf.Omission {
-	login, closed := "token keys", "`connect: token`"
+	login, closed, allows := "token keys", "`connect: token`", "guests may connect without a login"
 	if c.ConnectHandler != "" {
 		login, closed = "a connect handler", "`connect: handler`"
+		allows = "every client may connect without a call of that handler"
 	}
 
 	return conf.Omission{
 		Missing: "connect: the rule is missing, which a configuration with " + login + " needs",
 		Closed:  closed,
-		Allows:  "guests may connect without a login",
+		Allows:  allows,
 		Open:    "`connect: open`",
 	}
 }

@@ -37,11 +37,12 @@ func adviceForTimeout(problem string, uses []string) string {
 
 // adviceForResponse returns how to correct a well-known invalid response, or "".
 func adviceForResponse(problem string) string {
+	const agreeOrReject = "Respond with {} or status 204 to agree, and with 403 to reject a client."
 	switch {
 	case strings.Contains(problem, webhook.EmptyList):
-		return "Respond with {} or status 204. PHP encodes an empty array as [], so encode new stdClass instead."
+		return agreeOrReject + " PHP encodes an empty array as [], so encode new stdClass instead."
 	case strings.Contains(problem, webhook.WantObject):
-		return "Respond with {} or status 204. If your handler does so, a web server has responded in its place: " +
+		return agreeOrReject + " If your handler does so, a web server has responded in its place: " +
 			"check the URL, or set the Host in handler_headers."
 	case strings.Contains(problem, errorReplyInJoin):
 		return "To reject a join, " + howToReject + ". If the reply is meant as data, put it into a field of your own."

@@ -12,7 +12,7 @@ import (
 // EmptyList is how errors and log lines describe the body [].
 const EmptyList = "the body [] instead of {}"
 
-// WantObject ends the error about a successful response without a JSON object.
+// WantObject is a part of the error about a successful response without a JSON object.
 const WantObject = "respond with a JSON object, such as {}, or with status 204"
 
 // emptyForm describes a body without fields that is no JSON object. It returns "" for other bodies.
@@ -48,5 +48,6 @@ func consent(at endpoint, code int, form string) error {
 	if code == http.StatusNoContent {
 		return nil
 	}
-	return InvalidError{"body", fmt.Sprintf("POST %s returned status %d with %s; %s", at.path, code, form, WantObject)}
+	const problem = "POST %s returned status %d with %s; %s, to agree, or with 403 to reject a client"
+	return InvalidError{"body", fmt.Sprintf(problem, at.path, code, form, WantObject)}
 }
