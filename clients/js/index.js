@@ -133,6 +133,15 @@ async function within(milliseconds, name, result) {
   }
 }
 
+// src/base/warn-once.js
+var warnings = /* @__PURE__ */ new Set();
+var hasWarned = (subject) => warnings.has(subject);
+function warnOnce(subject, text) {
+  if (warnings.has(subject)) return;
+  warnings.add(subject);
+  console.warn(text);
+}
+
 // src/base/options.js
 var ofLoads = ["onLoad", "onGap", "since", "onError"];
 var ofFirstData = ["initialData", "renderedFor", "loadEarly"];
@@ -179,13 +188,12 @@ var synonyms = [
   [/user|owner/, "renderedFor"]
 ];
 var currentParams = (params) => ({ ...typeof params === "function" ? params() : params });
-var warnings = /* @__PURE__ */ new Set();
 function warnOfUnknown(caller, options) {
   if (typeof options !== "object" || options === null) return;
   if ("preventDefault" in options) return;
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
-    if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
+    if (known.includes(name) || hasWarned(`${caller} ${name}`)) continue;
     const advice = adviceFor(name.toLowerCase().replace(/[_-]/g, ""), known, "options");
     warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
   }
@@ -207,11 +215,6 @@ function warnOfNoHistory(topic) {
   const effect = "so the list cannot notice a message that a failing router has lost";
   const text = `list "${topic}": the topic has no history, ${effect}; add history to its namespace`;
   warnOnce(`history ${topic.split(":")[0]}`, text);
-}
-function warnOnce(subject, text) {
-  if (warnings.has(subject)) return;
-  warnings.add(subject);
-  console.warn(text);
 }
 function adviceFor(name, known, noun) {
   const meant = likeliest(name, known);

@@ -4,39 +4,7 @@
 // src/react/index.js
 import { useEffect, useInsertionEffect as useInsertionEffect3, useMemo, useSyncExternalStore as useSyncExternalStore2 } from "react";
 
-// src/base/options.js
-var ofLoads = ["onLoad", "onGap", "since", "onError"];
-var ofFirstData = ["initialData", "renderedFor", "loadEarly"];
-var ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", ...ofFirstData];
-var ofList = ["event", "sort", ...ofQuery, "onRestore"];
-var optionNames = {
-  SkeinClient: [
-    "expectedUser",
-    "getToken",
-    "store",
-    "params",
-    "onError",
-    "param",
-    "prefix",
-    "transport",
-    "heartbeatIntervalMs"
-  ],
-  join: [...ofLoads, "params", "onRestore", "storeCursor"],
-  list: ofList,
-  query: ofQuery,
-  "list.reload": ["load"],
-  "query.reload": ["load", "topics"],
-  leave: ["discard"],
-  send: ["key", "signal"],
-  resume: ofLoads,
-  persist: ["cursor", "prefix", "onRestore", "onError"],
-  authenticate: ["param", "onError"],
-  follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
-  useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
-  useList: ofList,
-  useQuery: ofQuery,
-  usePresence: ["params"]
-};
+// src/base/warn-once.js
 var warnings = /* @__PURE__ */ new Set();
 function warnOnce(subject, text) {
   if (warnings.has(subject)) return;

@@ -1,6 +1,8 @@
 // Warnings about likely mistakes in an application's options. Plain JavaScript has no type check, and a mistyped
 // expectedUser would silently turn a protection off.
 
+import { hasWarned, warnOnce } from "./warn-once.js";
+
 const ofLoads = ["onLoad", "onGap", "since", "onError"];
 const ofFirstData = ["initialData", "renderedFor", "loadEarly"];
 const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", ...ofFirstData];
@@ -48,12 +50,6 @@ const synonyms = [
 export const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
 
 /**
- * The subjects of the warnings that were printed.
- * @type {Set<string>}
- */
-const warnings = new Set();
-
-/**
  * warnOfUnknown warns of each option that the caller does not have. It does not use onError, because a page may take
  * that for a failure.
  * @type {(caller: string, options: unknown) => void}
@@ -64,7 +60,7 @@ export function warnOfUnknown(caller, options) {
 
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
-    if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
+    if (known.includes(name) || hasWarned(`${caller} ${name}`)) continue;
 
     const advice = adviceFor(name.toLowerCase().replace(/[_-]/g, ""), known, "options");
     warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
@@ -102,16 +98,6 @@ export function warnOfNoHistory(topic) {
   const effect = "so the list cannot notice a message that a failing router has lost";
   const text = `list "${topic}": the topic has no history, ${effect}; add history to its namespace`;
   warnOnce(`history ${topic.split(":")[0]}`, text);
-}
-
-/**
- * warnOnce prints a warning, unless one with the same subject was printed before.
- * @type {(subject: string, text: string) => void}
- */
-export function warnOnce(subject, text) {
-  if (warnings.has(subject)) return;
-  warnings.add(subject); // first, because test setups let console.warn throw
-  console.warn(text);
 }
 
 /**

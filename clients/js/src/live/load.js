@@ -1,7 +1,8 @@
 // The options load, refresh, headers and credentials, which queries and lists share.
 
 import { callListener, checkFunctions } from "../base/callback.js";
-import { warnOfUnknown, warnOnce } from "../base/options.js";
+import { warnOfUnknown } from "../base/options.js";
+import { warnOnce } from "../base/warn-once.js";
 import { failure, requestFresh, urlIn } from "../base/request.js";
 
 /** @import * as api from "../../index.js" */

@@ -1,7 +1,7 @@
 // The option renderedFor, with which a page states whose data it passes as initialData. Only the server knows that. The
 // user of the page's first client is no substitute, because somebody else can log in before that client exists.
 
-import { warnOnce } from "../base/options.js";
+import { warnOnce } from "../base/warn-once.js";
 
 /**
  * DataOwner is the name of a user, an empty string for a guest, or everybody.
