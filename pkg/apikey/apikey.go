@@ -66,7 +66,7 @@ type List struct {
 // Omission returns the error for a configuration that has no [List], although the API at the address of an option
 // would then be open.
 func Omission(option, address string) error {
-	return conf.Omission{
+	return conf.OmissionError{
 		Missing: fmt.Sprintf("api-keys: the list is missing, which the API at %s (%s) needs", address, option),
 		Closed: "`api_keys: [{name: app, sha256: HASH, scopes: [publish]}]`, " +
 			"as `skein keys api app --scopes publish` prints it",

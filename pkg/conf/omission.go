@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Omission is a decision about access that a configuration leaves out. No default can make it: one that opens would
-// leak data, and one that closes would break applications silently.
-type Omission struct {
+// OmissionError is a decision about access that a configuration leaves out. No default can make it: one that opens
+// would leak data, and one that closes would break applications silently.
+type OmissionError struct {
 	Missing string // what is missing, and why it is needed
 	Closed  string // the lines that restrict access
 	Open    string // the lines that leave it open
@@ -15,7 +15,7 @@ type Omission struct {
 }
 
 // Error returns the omission with both remedies, in one line.
-func (o Omission) Error() string {
+func (o OmissionError) Error() string {
 	return o.Missing + ". To close it, add " + o.Closed + ". If " + o.Allows + ", add " + o.Open
 }
 

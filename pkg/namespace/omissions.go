@@ -12,7 +12,7 @@ import (
 func (n *Namespace) omissions() error {
 	var all []error
 	if n.Join == "" {
-		all = append(all, conf.Omission{
+		all = append(all, conf.OmissionError{
 			Missing: fmt.Sprintf("namespace %q: join is missing", n.Topics),
 			Closed:  "`join: token` or `join: handler`",
 			Allows:  "every client that can connect may read these topics",
@@ -25,8 +25,8 @@ func (n *Namespace) omissions() error {
 	return errors.Join(all...)
 }
 
-func (n *Namespace) omittedPush() conf.Omission {
-	o := conf.Omission{
+func (n *Namespace) omittedPush() conf.OmissionError {
+	o := conf.OmissionError{
 		Missing: fmt.Sprintf("namespace %q: push is missing", n.Topics),
 		Closed:  "`push: deny` or `push: handler`",
 		Allows:  "every client that can join may broadcast to these topics",
@@ -47,7 +47,7 @@ func (s Settings) supabaseOmission() error {
 		return nil
 	}
 
-	return conf.Omission{
+	return conf.OmissionError{
 		Missing: "supabase: a namespace for its topics is missing",
 		Closed:  "`{topics: \"realtime:*\", join: token, push: deny}` to namespaces",
 		Allows:  "every client may read and write all public channels",

@@ -18,7 +18,7 @@ func (c Config) omissions() error {
 	exposed := invalid == nil && !cluster.Loopback(c.Listen)
 	localTrial := (c.Demo || c.Development) && !exposed
 	if hasOpenDefault && !localTrial {
-		all = append(all, conf.Omission{
+		all = append(all, conf.OmissionError{
 			Missing: "namespaces: the list is missing, which only a demo on a loopback address can do without",
 			Closed:  "the topics of your application, such as `namespaces: [{topics: \"user:{sub}\", push: deny}]`",
 			Allows:  "every client may read and write all topics",
@@ -33,7 +33,7 @@ func (c Config) omissions() error {
 	}
 
 	if c.JWKS != "" && len(c.Audience) == 0 {
-		all = append(all, conf.Omission{
+		all = append(all, conf.OmissionError{
 			Missing: "token-audience: the list is missing, which a configuration with token-jwks needs",
 			Closed:  "`token_audience: AUDIENCE`, with the claim aud of your tokens",
 			Allows:  "every token that these keys have signed is valid here, even one for another application",
@@ -54,14 +54,14 @@ func (c Config) omitsConnect() bool {
 	return slices.ContainsFunc(c.mounts(), func(m Mount) bool { return m.Connect == "" })
 }
 
-func (c Config) omittedConnect() conf.Omission {
+func (c Config) omittedConnect() conf.OmissionError {
 	login, closed, allows := "token keys", "`connect: token`", "guests may connect without a login"
 	if c.ConnectHandler != "" {
 		login, closed = "a connect handler", "`connect: handler`"
 		allows = "every client may connect without a call of that handler"
 	}
 
-	return conf.Omission{
+	return conf.OmissionError{
 		Missing: "connect: the rule is missing, which a configuration with " + login + " needs",
 		Closed:  closed,
 		Allows:  allows,

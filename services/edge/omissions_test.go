@@ -90,7 +90,7 @@ func TestWhatOpensAccessMustBeStated(t *testing.T) {
 		},
 		"any audience": {file: none + jwks + "connect: token\ntoken_audience: '*'"},
 		"all at once, beside a typo": {
-			file: jwks + "supabase: true\nlog_levle: info\nnamespaces: [{topics: a}]",
+			file: jwks + "supabase: true\nlog_lvl: info\nnamespaces: [{topics: a}]",
 			want: []string{"/", "connect: ", "token-audience: ", `namespace "a": join`, `namespace "a": push`, "supabase"},
 		},
 		"a typo in the list":  {file: "namespaces: [{topic: a}]", want: []string{"/"}},

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -87,16 +86,6 @@ func (d *desk) history(topic string) client.History {
 		d.t.Error(err)
 	}
 	return h
-}
-
-// clear calls the first router over HTTP, until it is available.
-func (d *desk) clear(topic string) (code int, response string) {
-	d.t.Helper()
-	process.Eventually(d.t, process.Patience, "a final response", func() bool {
-		code, response = call(d.t, "POST", d.http[0]+"/v1/history/clear", fmt.Sprintf(`{"topic": %q}`, topic))
-		return code != http.StatusServiceUnavailable
-	})
-	return code, response
 }
 
 // eraseAll clears the topic of each secret, lets its publisher retry, and looks for it.

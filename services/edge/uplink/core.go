@@ -190,7 +190,7 @@ func (c *core) handleInterestAck(stream *routerStream, ack *meshv1.InterestAck, 
 
 	c.confirmJoins(stream, fx)
 	c.completeBarriers(stream.id, fx)
-	c.watchReady(fx)
+	c.watchReady()
 }
 
 // confirmJoins confirms the joins that the stream's router has acknowledged. A router with another view may not
@@ -255,7 +255,7 @@ func (c *core) sweep(now time.Time, fx *effects) {
 	}
 	c.watchTenures(fx)
 	c.watchOwners(fx)
-	c.watchReady(fx)
+	c.watchReady()
 }
 
 // finished reports whether no publish and no step waits for a response.

@@ -93,7 +93,7 @@ func (c *core) ownerWaitLimit(owner string, wait time.Duration) time.Duration {
 }
 
 // watchReady makes the edge ready when all reachable owners have received its topics.
-func (c *core) watchReady(fx *effects) {
+func (c *core) watchReady() {
 	if c.reach.ready {
 		return
 	}

@@ -164,6 +164,8 @@ last_release_runs() {
   apt install ./released.deb
   echo 'namespaces: [{topics: "news:*"}]' >/etc/skein/skein.yaml
   printf 'SKEIN_%s=127.0.0.1:%s\n' LISTEN 7000 ADMIN 7001 HTTP 7002 GRPC 7003 PRESENCE_GRPC 7004 DASHBOARD 7005 >>/etc/skein/skein.env
+  # Unpacking a package on an emulated CPU pauses the server for seconds, which would close its channels.
+  echo SKEIN_FAILURE_TIMEOUT=20s >>/etc/skein/skein.env
   secure_fleet
   systemctl enable --now skein "${fleet[@]}"
 }
