@@ -37,6 +37,7 @@ var exceptions = []struct {
 	{`^- \{name: app`, `without a key`, "the file now says api_keys: [], which states that the API is open"},
 	{`^token_issuer:`, `another issuer`, "only the owner knows that several issuers share the keys"},
 	{`^token_audience:`, `another app`, "only the owner knows that other applications share the files of token_keys"},
+	{`^push_only_clients:`, `.`, "the file states join: token, and only its owner knows that some tokens must not read"},
 	{`^supabase_keys:`, `at /realtime/v1`, "the file states who may join, and these keys are public"},
 }
 
@@ -121,9 +122,9 @@ func newTrial(t *testing.T, app *application, options *yaml.Node) *trial {
 	}
 	if !has("token_keys") && !has("token_jwks") && !has("connect_handler") {
 		r.completion = append(r.completion, "SKEIN_TOKEN_KEYS="+app.keyFile)
-		if !has("connect") {
-			r.completion = append(r.completion, "SKEIN_CONNECT=open")
-		}
+	}
+	if !has("connect") {
+		r.completion = append(r.completion, "SKEIN_CONNECT=open")
 	}
 	if has("supabase") {
 		r.mounts = append(r.mounts, "/realtime/v1")

@@ -106,12 +106,14 @@ func (a *application) visitors(t *testing.T, claims []string) map[string]url.Val
 	}
 
 	elsewhere := jwt.MapClaims{"topics": []string{"elsewhere"}}
+	everywhere := jwt.MapClaims{"topics": []string{"*"}}
 	return map[string]url.Values{
 		"a guest":                   {},
 		"a guest with a public key": {"apikey": {"public"}},
 		"another user":              {"token": token("bob"), "session": session("bob", jwt.MapClaims{})},
 		"a user of other topics":    {"token": token("bob", elsewhere), "session": session("bob", elsewhere)},
 		"a member":                  {"token": token("ada", member), "session": session("ada", member)},
+		"a member with all topics":  {"token": token("ada", member, everywhere)},
 		"a user of another app":     {"token": token("ada", member, jwt.MapClaims{"aud": "other"})},
 		"a user of another issuer":  {"token": token("ada", member, jwt.MapClaims{"iss": "other"})},
 	}
