@@ -48,10 +48,10 @@ async function serve(t, { namespace, routes, tokens, options }) {
   writeFileSync(`${home}/token.key`, secret);
   const login = tokens ? { connect: "token", token_keys: [`${home}/token.key`] } : { connect: "handler", connect_handler: handler, connect_cookies: ["session"] };
   writeFileSync(`${home}/skein.yaml`, JSON.stringify({
-    ...login, check_origin: [origin], rejection_delay: "0s", ...options,
+    ...login, check_origin: [origin], rejection_delay: "0s", api_keys: [], ...options,
     namespaces: [{ topics: "room:*", join: "handler", push: "handler", handler, ...namespace }],
   }));
-  const ports = ["--listen", listen, "--http", api, "--api-keys=[]", "--grpc", grpc, "--presence-grpc", presence, "--admin", admin, "--dashboard", dashboard];
+  const ports = ["--listen", listen, "--http", api, "--grpc", grpc, "--presence-grpc", presence, "--admin", admin, "--dashboard", dashboard];
   const env = { HOME: home, SKEIN_HANDLER_SECRET: `whsec_${btoa("0123456789abcdefghijklmnopqrstuv")}` };
   const child = spawn(skein, ["serve", "--config", `${home}/skein.yaml`, ...ports], { env, stdio: "ignore" });
   t.after(() => {
