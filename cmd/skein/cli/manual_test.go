@@ -141,6 +141,7 @@ last_event_id sse_request sentinel_password_file sentinel_user server-template s
 log-incomplete loop-stuck mixed-rules needs-restart too-old mixed-versions not_logged other-cluster other_cluster queue_full skein-cluster write_failed
 approval-requested approval-responded input-available tool-approval-response tool-output-available tool-output-error
 create-next-app json_escape json_script on-marked-down user-approval node_modules server-only
+publish_many sign_token
 http-response keepalive_timeout persistent_timeout timeout-keep-alive
 tcp_max_syn_backlog unknown_ca unknown_key webhook-id webhook-signature webhook-timestamp worker-shutdown-timeout wrong_name x-api-key`
 
