@@ -24,6 +24,7 @@ var unwatched = map[string]string{
 	"skein_rebalance_weight_percent":       "skein_edge_weight_percent has the same weights",
 
 	"skein_router_handler_results_dropped_total": "doctor and the dashboard report it, and timeouts have a panel",
+	"skein_router_ordered_refused_total":         "the log and doctor report refused messages, and so does the response",
 	"skein_process_pauses_total":                 "doctor and the dashboard report the pauses that had an effect",
 	"skein_process_paused_seconds_total":         "doctor and the dashboard report the duration of these pauses",
 }

@@ -71,8 +71,9 @@ export class App {
     const keys = path.join(this.#folder, "secret.key");
     await run("skein", ["keys", "token", "--out", keys]);
     if (store === "redis") this.#redis = await startRedis();
-    const config = `${this.#config.replace("secret.key", keys)}history_store: ${this.#redis?.url ?? "memory"}\n`;
-    this.fleet = new Fleet({ routers: 2, config, edge: ["--drain-spread", "200ms"] });
+    let config = `${this.#config.replace("secret.key", keys)}history_store: ${this.#redis?.url ?? "memory"}\n`;
+    config += "\napi_keys: []\n"; // a test asks the routers for the owner of a topic
+    this.fleet = new Fleet({ routers: 2, http: true, config, edge: ["--drain-spread", "200ms"] });
 
     const data = this.#folder;
     Object.assign(this.#env, { SKEIN_DATABASE: `postgres:///postgres?user=postgres&host=${data}` });
