@@ -207,6 +207,8 @@ func (p *partitionPlan) end() {
 func (p *partitionPlan) checkRecovery() {
 	p.log("recovery")
 	if p.someExit {
+		// A statement covers the routers that are absent at that time, and the edges of the far side may still bring some.
+		settle()
 		p.confirmAll()
 	}
 	eventually(p.t, time.Minute, "no router reports further rounds", func() bool {
