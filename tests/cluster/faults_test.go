@@ -196,7 +196,7 @@ func (f *faults) crash(r *routerNode) {
 // clockAhead starts a router whose clock is ahead. After a crash, the router starts again
 // with the correct time, so its incarnation is smaller.
 func (f *faults) clockAhead(r *routerNode) {
-	f.ahead = 1000
+	f.ahead = uint64(time.Hour.Milliseconds())
 	r = f.restart(r)
 	f.ahead = 0
 	f.converged(len(f.routers))

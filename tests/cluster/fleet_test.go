@@ -52,7 +52,8 @@ type fleet struct {
 	gossip   *clustertest.Network
 	size     size
 	started  int
-	ahead    uint64           // how far the clocks of new members are ahead
+	latest   uint64           // the incarnation of the last of them, by a correct clock
+	ahead    uint64           // how far the clocks of new members are ahead, in milliseconds
 	hosts    int              // number of hosts of edges so far
 	delay    time.Duration    // time from SIGTERM until an edge closes the first socket
 	planning balance.Settings // of presence instances
@@ -239,7 +240,8 @@ func (c *fleet) stop() {
 // incarnation returns the start time of a new process by its own clock.
 func (c *fleet) incarnation() uint64 {
 	c.started++
-	return uint64(c.started) + c.ahead
+	c.latest = max(c.latest+1, cluster.NewIncarnation()) // virtual time can stand still between two starts
+	return c.latest + c.ahead
 }
 
 // membership connects a new host to the gossip network.

@@ -124,6 +124,22 @@ func TestNoPartitionLosesSilently(t *testing.T) {
 			return d.routersOn(far)[0]
 		})
 	})
+	t.Run("a side has never met the other, whose edges come over when its routers crash", func(t *testing.T) {
+		runDivided(t, size{routers: 2, edges: 2, seed: *firstSeed}, 6, func(d *divided) {
+			old := slices.Clone(d.edges)
+			d.divide(far, d.routers, old)
+			d.startRouter("", near)
+			d.watchNew(d.bootEdge(near))
+			settle()
+
+			if d.publishAt(d.routersOn(far)[0]) == 0 {
+				t.Error("the far side has acknowledged nothing, so this case proves nothing")
+			}
+			d.crash(d.routersOn(far)...)
+			d.divide(near, nil, old)
+			d.judge(d.longestDelay())
+		})
+	})
 	t.Run("it lasts over 8 minutes", func(t *testing.T) {
 		runSilentPartition(t, 2, dropped, func(d *divided) *routerNode {
 			lost := d.loseFirstHost()
@@ -131,6 +147,25 @@ func TestNoPartitionLosesSilently(t *testing.T) {
 			return lost
 		})
 	})
+}
+
+func TestRestartOfAllRoutersStartsNoRound(t *testing.T) {
+	for _, routers := range []int{1, 3} {
+		var log journal
+		runDivided(t, size{routers: routers, edges: 3, seed: *firstSeed, log: &log}, 3, func(d *divided) {
+			old := slices.Clone(d.routers)
+			d.crash(old...)
+			time.Sleep(time.Second) // virtual time
+			for _, r := range old {
+				d.startRouter(r.id, near)
+			}
+			time.Sleep(time.Minute) // virtual time
+
+			if rounds := log.lines("clients refetch their state, because"); len(rounds) > 0 {
+				t.Errorf("a fleet of %d has run rounds: %q", routers, rounds)
+			}
+		})
+	}
 }
 
 // TestRoundsAfterOrdinaryFailures limits the price. Only the failed router's own topics may add to the rounds.
@@ -190,6 +225,9 @@ func TestRoundsAfterOrdinaryFailures(t *testing.T) {
 					length = time.Since(began) + 45*time.Second
 				}
 				time.Sleep(time.Until(began.Add(length))) // virtual time
+				for age := 8 * time.Minute; c.goOn && age < length; age *= 4 {
+					c.rounds++
+				}
 
 				refetches, goOn := d.refetchesPerChannel(true), d.roundsAt(survivor) != ""
 				t.Logf("%.1f refetches per channel, %.1f joins per stock channel; the rounds go on: %t",

@@ -128,8 +128,10 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	defer l.uplink.deps.Watchdog.Remove(watch)
 
 	first := &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)}
+	newFormer := l.uplink.core.formerChanges(stream)
 	if !stream.bootstrap {
 		first.Absent = l.uplink.absences.all(time.Now())
+		first.Former = newFormer()
 	}
 
 	newOverrides := choice.Changes(l.uplink.overrides)
@@ -141,7 +143,8 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 		Pack:  stream.pack,
 		Heartbeat: func() *meshv1.AttachRequest {
 			return &meshv1.AttachRequest{
-				Heartbeat: true, Received: stream.received.Load(), Overrides: newOverrides(), Rivals: rivals(),
+				Heartbeat: true, Received: stream.received.Load(), Overrides: newOverrides(),
+				Rivals: rivals(), Former: newFormer(),
 			}
 		},
 		Handle: func(m *meshv1.AttachResponse) error {

@@ -83,6 +83,8 @@ type Groups interface {
 	Deters(edge string, now time.Time) bool
 	// Adopted receives the ready routers of each view that an edge adopts.
 	Adopted(edge string, routers []string, now time.Time)
+	// RanBeside reports whether the routers that an edge has lost were another group that ran at the same time.
+	RanBeside(former []*meshv1.Member, lostAt time.Time) bool
 	// Detached follows the end of the edge's current stream.
 	Detached(edge string)
 }
@@ -168,6 +170,7 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 
 	// A new router can become ready once its edges have attached, so it must know the absent routers by then.
 	x.Witnessed(m.GetAbsent(), m.GetRivals())
+	p.server.noteFormer(m.GetFormer())
 	if p.edge == nil {
 		if err := p.attach(ctx, m.GetHello()); err != nil {
 			return err
@@ -212,6 +215,18 @@ func (p *edgeStream) adopted(routers []string) {
 	defer s.mu.Unlock()
 	if s.groups != nil && s.streams[p.edge.ID()] == p {
 		s.groups.Adopted(p.edge.ID(), routers, time.Now())
+	}
+}
+
+// noteFormer handles the routers that an edge has served before. former may be nil.
+func (s *Server) noteFormer(former *meshv1.FormerRouters) {
+	if former == nil || s.groups == nil {
+		return
+	}
+
+	lostAt := time.Now().Add(-former.GetAge().AsDuration())
+	if s.groups.RanBeside(former.GetRouters(), lostAt) {
+		s.exchange.Abandoned(former.GetRouters(), lostAt)
 	}
 }
 

@@ -36,7 +36,6 @@ const splitAdvice = "If they are one fleet, give all routers the same join list,
 // Rounds makes clients refetch because of routers in another group; see [ownership.Absence].
 type Rounds interface {
 	Divided(rivals []*meshv1.Member)
-	Abandoned(ids []string)
 }
 
 // SplitGuard acts on the verdicts of [ownership.Groups]: it informs edges and operators, and keeps backends from
@@ -71,11 +70,6 @@ func (s *SplitGuard) Run(ctx context.Context) error {
 		v := s.Groups.Verdict()
 		if err := s.refusal(v); err != nil {
 			s.streams.End(err)
-		}
-
-		abandoned := s.Groups.TakeAbandoned()
-		if len(abandoned) > 0 {
-			s.rounds.Abandoned(abandoned)
 		}
 
 		stranded.update(ctx, s.log, now, v)

@@ -134,11 +134,14 @@ func (a *Absence) Divided(rival *meshv1.Member, now time.Time) {
 	r.heardAt = now
 }
 
-// Abandoned reports routers that have served edges of this fleet without ever being absent here. They cause one round,
-// because nothing says whether they still run.
-func (a *Absence) Abandoned(ids []string, now time.Time) {
-	for _, id := range ids {
-		a.abandoned = append(a.abandoned, &absentee{Member: ring.Member{ID: id}, since: now})
+// Abandoned reports routers that have served an edge of this fleet until a time, without ever being absent here. They
+// cause one round, unless one has run since then.
+func (a *Absence) Abandoned(routers []*meshv1.Member, lostAt time.Time) {
+	if a.last.At.After(lostAt) {
+		return
+	}
+	for _, r := range routers {
+		a.abandoned = append(a.abandoned, &absentee{Member: processOf(r), since: lostAt})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -70,7 +71,6 @@ type Groups struct {
 	apartSince     time.Time // since when both groups have edges; zero if they do not
 	neighbourUntil time.Time // until when the other group counts as another fleet
 	used           bool      // this router has had an edge of its own or a peer
-	abandoned      []string  // see [Groups.TakeAbandoned]
 }
 
 // Sites is what a router learns through the bridge.
@@ -134,29 +134,38 @@ func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	w, before := g.ensureWitness(edge), g.Verdict()
-	servedOther := w.servesOther && before.Apart && before.Standing != Unbridged
-
+	w := g.ensureWitness(edge)
 	w.attached = true
 	w.adopted = routers
 	w.probe = &meshv1.ProbeRequest{Reaches: w.probe.GetReaches()} // the rest was about an earlier view
 	g.judge(now)
-
-	haveMerged := slices.ContainsFunc(before.Other, func(id string) bool { return slices.Contains(routers, id) })
-	if servedOther && !w.servesOther && !haveMerged {
-		g.abandoned = before.Other
-	}
 }
 
-// TakeAbandoned returns the routers that passed for another fleet until one of their edges came over to this group,
-// and forgets them. That edge shows that they were a part of this fleet, whose messages the edges here have missed.
-func (g *Groups) TakeAbandoned() []string {
+// RanBeside reports whether the routers that an edge has lost at a time were another group of this site, and whether
+// this group already ran then. Its clients have missed their messages in that case. After an ordinary restart of all
+// routers, the new ones have started later.
+func (g *Groups) RanBeside(former []*meshv1.Member, lostAt time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	routers := g.abandoned
-	g.abandoned = nil
-	return routers
+	var routers []ring.Member
+	for _, r := range former {
+		routers = append(routers, ringMember(r))
+	}
+
+	overlap := false
+	for r := range g.met {
+		if slices.Contains(routers, r) {
+			return false
+		}
+		overlap = overlap || cluster.StartOf(r.Incarnation).Before(lostAt)
+	}
+
+	if g.Sites == nil {
+		return overlap
+	}
+	remote, _ := g.Sites.Locate(routers) // the bridge reports what it loses
+	return overlap && !remote
 }
 
 // Detached records that the stream of an edge has ended.

@@ -179,6 +179,62 @@ func (x *EndedRouter) GetAge() *durationpb.Duration {
 	return nil
 }
 
+// FormerRouters is the last group of routers of which an edge has lost all. A group that has run at the same
+// time without meeting them learns from it that its clients may lack their messages.
+type FormerRouters struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Routers has the ids and incarnations of those in their last view.
+	Routers []*Member `protobuf:"bytes,1,rep,name=routers,proto3" json:"routers,omitempty"`
+	// Age is the time since the edge lost the last of them.
+	Age           *durationpb.Duration `protobuf:"bytes,2,opt,name=age,proto3" json:"age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FormerRouters) Reset() {
+	*x = FormerRouters{}
+	mi := &file_skein_mesh_v1_absence_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FormerRouters) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FormerRouters) ProtoMessage() {}
+
+func (x *FormerRouters) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_absence_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FormerRouters.ProtoReflect.Descriptor instead.
+func (*FormerRouters) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_absence_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FormerRouters) GetRouters() []*Member {
+	if x != nil {
+		return x.Routers
+	}
+	return nil
+}
+
+func (x *FormerRouters) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
 // Rounds tells an edge about the rounds of refetches at a router.
 type Rounds struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -195,7 +251,7 @@ type Rounds struct {
 
 func (x *Rounds) Reset() {
 	*x = Rounds{}
-	mi := &file_skein_mesh_v1_absence_proto_msgTypes[2]
+	mi := &file_skein_mesh_v1_absence_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -207,7 +263,7 @@ func (x *Rounds) String() string {
 func (*Rounds) ProtoMessage() {}
 
 func (x *Rounds) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_absence_proto_msgTypes[2]
+	mi := &file_skein_mesh_v1_absence_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -220,7 +276,7 @@ func (x *Rounds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rounds.ProtoReflect.Descriptor instead.
 func (*Rounds) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_absence_proto_rawDescGZIP(), []int{2}
+	return file_skein_mesh_v1_absence_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Rounds) GetAbsent() []*AbsentRouter {
@@ -248,7 +304,7 @@ var File_skein_mesh_v1_absence_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_absence_proto_rawDesc = "" +
 	"\n" +
-	"\x1bskein/mesh/v1/absence.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\"\xb7\x01\n" +
+	"\x1bskein/mesh/v1/absence.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18skein/mesh/v1/view.proto\"\xb7\x01\n" +
 	"\fAbsentRouter\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -259,7 +315,10 @@ const file_skein_mesh_v1_absence_proto_rawDesc = "" +
 	"\vEndedRouter\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
-	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\x80\x01\n" +
+	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\"m\n" +
+	"\rFormerRouters\x12/\n" +
+	"\arouters\x18\x01 \x03(\v2\x15.skein.mesh.v1.MemberR\arouters\x12+\n" +
+	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\x80\x01\n" +
 	"\x06Rounds\x123\n" +
 	"\x06absent\x18\x01 \x03(\v2\x1b.skein.mesh.v1.AbsentRouterR\x06absent\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12+\n" +
@@ -277,23 +336,27 @@ func file_skein_mesh_v1_absence_proto_rawDescGZIP() []byte {
 	return file_skein_mesh_v1_absence_proto_rawDescData
 }
 
-var file_skein_mesh_v1_absence_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_skein_mesh_v1_absence_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_skein_mesh_v1_absence_proto_goTypes = []any{
 	(*AbsentRouter)(nil),        // 0: skein.mesh.v1.AbsentRouter
 	(*EndedRouter)(nil),         // 1: skein.mesh.v1.EndedRouter
-	(*Rounds)(nil),              // 2: skein.mesh.v1.Rounds
-	(*durationpb.Duration)(nil), // 3: google.protobuf.Duration
+	(*FormerRouters)(nil),       // 2: skein.mesh.v1.FormerRouters
+	(*Rounds)(nil),              // 3: skein.mesh.v1.Rounds
+	(*durationpb.Duration)(nil), // 4: google.protobuf.Duration
+	(*Member)(nil),              // 5: skein.mesh.v1.Member
 }
 var file_skein_mesh_v1_absence_proto_depIdxs = []int32{
-	3, // 0: skein.mesh.v1.AbsentRouter.age:type_name -> google.protobuf.Duration
-	3, // 1: skein.mesh.v1.EndedRouter.age:type_name -> google.protobuf.Duration
-	0, // 2: skein.mesh.v1.Rounds.absent:type_name -> skein.mesh.v1.AbsentRouter
-	3, // 3: skein.mesh.v1.Rounds.age:type_name -> google.protobuf.Duration
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	4, // 0: skein.mesh.v1.AbsentRouter.age:type_name -> google.protobuf.Duration
+	4, // 1: skein.mesh.v1.EndedRouter.age:type_name -> google.protobuf.Duration
+	5, // 2: skein.mesh.v1.FormerRouters.routers:type_name -> skein.mesh.v1.Member
+	4, // 3: skein.mesh.v1.FormerRouters.age:type_name -> google.protobuf.Duration
+	0, // 4: skein.mesh.v1.Rounds.absent:type_name -> skein.mesh.v1.AbsentRouter
+	4, // 5: skein.mesh.v1.Rounds.age:type_name -> google.protobuf.Duration
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_absence_proto_init() }
@@ -301,13 +364,14 @@ func file_skein_mesh_v1_absence_proto_init() {
 	if File_skein_mesh_v1_absence_proto != nil {
 		return
 	}
+	file_skein_mesh_v1_view_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_absence_proto_rawDesc), len(file_skein_mesh_v1_absence_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -359,7 +359,9 @@ type AttachRequest struct {
 	Absent []*AbsentRouter `protobuf:"bytes,9,rep,name=absent,proto3" json:"absent,omitempty"`
 	// Rivals is sent with each heartbeat. It has the routers that this edge hears, and that own topics
 	// in a view without the receiver.
-	Rivals        []*Member `protobuf:"bytes,10,rep,name=rivals,proto3" json:"rivals,omitempty"`
+	Rivals []*Member `protobuf:"bytes,10,rep,name=rivals,proto3" json:"rivals,omitempty"`
+	// Former is sent once on each regular stream: with its hello, or with the heartbeat after a change.
+	Former        *FormerRouters `protobuf:"bytes,11,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -460,6 +462,13 @@ func (x *AttachRequest) GetAbsent() []*AbsentRouter {
 func (x *AttachRequest) GetRivals() []*Member {
 	if x != nil {
 		return x.Rivals
+	}
+	return nil
+}
+
+func (x *AttachRequest) GetFormer() *FormerRouters {
+	if x != nil {
+		return x.Former
 	}
 	return nil
 }
@@ -3144,7 +3153,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
 	"\bPosition\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xd0\x03\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\x86\x04\n" +
 	"\rAttachRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x123\n" +
 	"\binterest\x18\x02 \x03(\v2\x17.skein.mesh.v1.InterestR\binterest\x124\n" +
@@ -3156,7 +3165,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\toverrides\x18\b \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\x123\n" +
 	"\x06absent\x18\t \x03(\v2\x1b.skein.mesh.v1.AbsentRouterR\x06absent\x12-\n" +
 	"\x06rivals\x18\n" +
-	" \x03(\v2\x15.skein.mesh.v1.MemberR\x06rivals\"\xc2\x01\n" +
+	" \x03(\v2\x15.skein.mesh.v1.MemberR\x06rivals\x124\n" +
+	"\x06former\x18\v \x01(\v2\x1c.skein.mesh.v1.FormerRoutersR\x06former\"\xc2\x01\n" +
 	"\bInterest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\x04R\x04view\x12\x14\n" +
@@ -3420,21 +3430,22 @@ var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(*v1.Overrides)(nil),        // 33: skein.fleet.v1.Overrides
 	(*AbsentRouter)(nil),        // 34: skein.mesh.v1.AbsentRouter
 	(*Member)(nil),              // 35: skein.mesh.v1.Member
-	(*Broadcast)(nil),           // 36: skein.mesh.v1.Broadcast
-	(*View)(nil),                // 37: skein.mesh.v1.View
-	(*Rounds)(nil),              // 38: skein.mesh.v1.Rounds
-	(*durationpb.Duration)(nil), // 39: google.protobuf.Duration
-	(*EndedRouter)(nil),         // 40: skein.mesh.v1.EndedRouter
-	(*Inspect)(nil),             // 41: skein.mesh.v1.Inspect
-	(*SetLogLevel)(nil),         // 42: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),         // 43: skein.mesh.v1.SetSampling
-	(*Reload)(nil),              // 44: skein.mesh.v1.Reload
-	(*Inspected)(nil),           // 45: skein.mesh.v1.Inspected
-	(*v11.NodeInfo)(nil),        // 46: skein.admin.v1.NodeInfo
-	(*v11.LogLevel)(nil),        // 47: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),         // 48: skein.mesh.v1.SamplingSet
-	(*v11.ReloadResult)(nil),    // 49: skein.admin.v1.ReloadResult
-	(*Connection)(nil),          // 50: skein.mesh.v1.Connection
+	(*FormerRouters)(nil),       // 36: skein.mesh.v1.FormerRouters
+	(*Broadcast)(nil),           // 37: skein.mesh.v1.Broadcast
+	(*View)(nil),                // 38: skein.mesh.v1.View
+	(*Rounds)(nil),              // 39: skein.mesh.v1.Rounds
+	(*durationpb.Duration)(nil), // 40: google.protobuf.Duration
+	(*EndedRouter)(nil),         // 41: skein.mesh.v1.EndedRouter
+	(*Inspect)(nil),             // 42: skein.mesh.v1.Inspect
+	(*SetLogLevel)(nil),         // 43: skein.mesh.v1.SetLogLevel
+	(*SetSampling)(nil),         // 44: skein.mesh.v1.SetSampling
+	(*Reload)(nil),              // 45: skein.mesh.v1.Reload
+	(*Inspected)(nil),           // 46: skein.mesh.v1.Inspected
+	(*v11.NodeInfo)(nil),        // 47: skein.admin.v1.NodeInfo
+	(*v11.LogLevel)(nil),        // 48: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),         // 49: skein.mesh.v1.SamplingSet
+	(*v11.ReloadResult)(nil),    // 50: skein.admin.v1.ReloadResult
+	(*Connection)(nil),          // 51: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
@@ -3446,71 +3457,72 @@ var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	33, // 6: skein.mesh.v1.AttachRequest.overrides:type_name -> skein.fleet.v1.Overrides
 	34, // 7: skein.mesh.v1.AttachRequest.absent:type_name -> skein.mesh.v1.AbsentRouter
 	35, // 8: skein.mesh.v1.AttachRequest.rivals:type_name -> skein.mesh.v1.Member
-	36, // 9: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
-	0,  // 10: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
-	1,  // 11: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
-	37, // 12: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
-	36, // 13: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
-	7,  // 14: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	10, // 15: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
-	26, // 16: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
-	3,  // 17: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
-	9,  // 18: skein.mesh.v1.AttachResponse.restriction:type_name -> skein.mesh.v1.Restriction
-	33, // 19: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
-	38, // 20: skein.mesh.v1.AttachResponse.rounds:type_name -> skein.mesh.v1.Rounds
-	1,  // 21: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
-	21, // 22: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
-	22, // 23: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
-	6,  // 24: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
-	36, // 25: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
-	15, // 26: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
-	17, // 27: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
-	18, // 28: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
-	14, // 29: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
-	13, // 30: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
-	12, // 31: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
-	23, // 32: skein.mesh.v1.PeerRequest.edge_changes:type_name -> skein.mesh.v1.EdgeChange
-	39, // 33: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
-	34, // 34: skein.mesh.v1.Absence.absent:type_name -> skein.mesh.v1.AbsentRouter
-	40, // 35: skein.mesh.v1.Absence.ended:type_name -> skein.mesh.v1.EndedRouter
-	18, // 36: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
-	16, // 37: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
-	36, // 38: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
-	36, // 39: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
-	1,  // 40: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
-	24, // 41: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
-	1,  // 42: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
-	1,  // 43: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
-	7,  // 44: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	28, // 45: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
-	30, // 46: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
-	41, // 47: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
-	42, // 48: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
-	43, // 49: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	44, // 50: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
-	29, // 51: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	32, // 52: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	45, // 53: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	46, // 54: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	47, // 55: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	48, // 56: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	49, // 57: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
-	50, // 58: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	31, // 59: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	31, // 60: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	4,  // 61: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	11, // 62: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	30, // 63: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	19, // 64: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	8,  // 65: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	25, // 66: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	32, // 67: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	20, // 68: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	65, // [65:69] is the sub-list for method output_type
-	61, // [61:65] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	36, // 9: skein.mesh.v1.AttachRequest.former:type_name -> skein.mesh.v1.FormerRouters
+	37, // 10: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
+	0,  // 11: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
+	1,  // 12: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
+	38, // 13: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
+	37, // 14: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
+	7,  // 15: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	10, // 16: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
+	26, // 17: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
+	3,  // 18: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
+	9,  // 19: skein.mesh.v1.AttachResponse.restriction:type_name -> skein.mesh.v1.Restriction
+	33, // 20: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
+	39, // 21: skein.mesh.v1.AttachResponse.rounds:type_name -> skein.mesh.v1.Rounds
+	1,  // 22: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
+	21, // 23: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
+	22, // 24: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
+	6,  // 25: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
+	37, // 26: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
+	15, // 27: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
+	17, // 28: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
+	18, // 29: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
+	14, // 30: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
+	13, // 31: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
+	12, // 32: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
+	23, // 33: skein.mesh.v1.PeerRequest.edge_changes:type_name -> skein.mesh.v1.EdgeChange
+	40, // 34: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
+	34, // 35: skein.mesh.v1.Absence.absent:type_name -> skein.mesh.v1.AbsentRouter
+	41, // 36: skein.mesh.v1.Absence.ended:type_name -> skein.mesh.v1.EndedRouter
+	18, // 37: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
+	16, // 38: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
+	37, // 39: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
+	37, // 40: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
+	1,  // 41: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
+	24, // 42: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
+	1,  // 43: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
+	1,  // 44: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
+	7,  // 45: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	28, // 46: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
+	30, // 47: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
+	42, // 48: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
+	43, // 49: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
+	44, // 50: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
+	45, // 51: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
+	29, // 52: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	32, // 53: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	46, // 54: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	47, // 55: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	48, // 56: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	49, // 57: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	50, // 58: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
+	51, // 59: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	31, // 60: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	31, // 61: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 62: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	11, // 63: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	30, // 64: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	19, // 65: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	8,  // 66: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	25, // 67: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	32, // 68: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	20, // 69: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	66, // [66:70] is the sub-list for method output_type
+	62, // [62:66] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }
