@@ -15,6 +15,7 @@ import (
 
 // These programs let a script run in its own shell. The pinned tools run in another folder, so files need their paths.
 // The node cannot attach to a pod, so kubectl run waits for the exit code instead.
+// Before a command with the word in ABORT_BEFORE, it acts as an operator who aborts the rollout.
 const (
 	helmProgram = `#!/bin/sh
 for word; do
@@ -26,6 +27,16 @@ exec "$TOOL" helm "$@"
 `
 	kubectlProgram = `#!/bin/sh -e
 [ "$3" = run ] || exec "$TOOL" kubectl "$@"
+abort() {
+  command=
+  for word; do
+    shift
+    [ -n "$command" ] || set -- "$@" "$word"
+    [ "$word" != -- ] || command=follows
+  done
+  ABORT_BEFORE= "$0" "$@" rollout abort
+}
+case " $* " in *" ${ABORT_BEFORE:-none} "*) abort "$@" ;; esac
 for word; do
   shift
   case $word in --rm | -i) ;; *) set -- "$@" "$word" ;; esac
@@ -39,7 +50,8 @@ exit "$code"
 `
 )
 
-// TestPipeline runs the script of the page in a fleet without groups: for two bad versions, and then two good ones.
+// TestPipeline runs the script of the page in a fleet without groups: for two bad versions, two that
+// an operator aborts, and then two good ones.
 func TestPipeline(t *testing.T) {
 	f := prepare(t)
 	if err := os.Symlink(process.Root(), filepath.Join(f.dir, "skein")); err != nil {
@@ -62,20 +74,23 @@ func TestPipeline(t *testing.T) {
 
 	for _, step := range []struct {
 		values       string
+		abortBefore  string
 		good         bool
 		output, runs string
 	}{
-		{`{"settings": {"check_origin": "https://staging.example"}}`, false, "its check_origin", "skein-edge"},
+		{`{"settings": {"check_origin": "https://staging.example"}}`, "", false, "its check_origin", "skein-edge"},
 		{
 			`{"settings": {"namespaces": [{"topics": "feed:*", "join": "open", "push": "deny"}]}}`,
-			false, "its namespaces", "skein-edge",
+			"", false, "its namespaces", "skein-edge",
 		},
-		{`{"image": {"tag": "next-1"}}`, true, "blue has no connections left", "skein-edge-green"},
-		{`{"image": {"tag": "next-2"}}`, true, "green has no connections left", "skein-edge"},
+		{`{"image": {"tag": "next-1"}}`, "--continue", false, "to green was aborted", "skein-edge"},
+		{`{"image": {"tag": "next-1"}}`, "retire", false, "blue is the chosen group", "skein-edge"},
+		{`{"image": {"tag": "next-1"}}`, "", true, "blue has no connections left", "skein-edge-green"},
+		{`{"image": {"tag": "next-2"}}`, "", true, "green has no connections left", "skein-edge"},
 	} {
 		earlier, oldEdges := len(f.all("skein")), f.of("skein-edge")
-		script := `TOOL=$0 PATH=$1:$PATH sh deploy.sh "$2"`
-		out, err := f.command(t, "sh", "-c", script, tools(), folder, step.values).CombinedOutput()
+		script := `TOOL=$0 PATH=$1:$PATH ABORT_BEFORE=$3 sh deploy.sh "$2"`
+		out, err := f.command(t, "sh", "-c", script, tools(), folder, step.values, step.abortBefore).CombinedOutput()
 
 		var printed strings.Builder
 		for _, p := range f.all("skein")[earlier:] {
@@ -93,6 +108,8 @@ func TestPipeline(t *testing.T) {
 		mostHarmed := 20
 		if step.good {
 			f.awaitStopped(t, oldEdges)
+		}
+		if step.good || step.abortBefore != "" {
 			mostHarmed = -1 // the load of this machine decides how long a healthy reconnect takes
 		}
 		pages.Check(t, step.values, mostHarmed)
