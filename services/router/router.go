@@ -370,11 +370,10 @@ func (r *Router) Run(ctx context.Context) error {
 	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
 
 	components := []lifecycle.Component{r.steps, r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.monitor.LogLosses), r.handlers, lifecycle.Func(r.serve)}
-	components = append(components, lifecycle.Func(r.monitor.LogAbsences))
 	if r.inner != nil {
 		components = append(components, r.inner)
 	} else {
-		components = append(components, r.split)
+		components = append(components, r.split, lifecycle.Func(r.monitor.LogAbsences))
 	}
 	if r.deps.store != nil {
 		components = append(components, lifecycle.Func(r.deps.store.Run))
@@ -382,8 +381,10 @@ func (r *Router) Run(ctx context.Context) error {
 	if r.deps.keeper != nil {
 		components = append(components, lifecycle.Func(r.keepRules))
 	}
-	// This stops before the store, which can take seconds. A router that has left is not isolated.
-	components = append(components, lifecycle.Func(r.monitor.LogIsolation))
+	if r.inner == nil {
+		// This stops before the store, which can take seconds. A router that has left is not isolated.
+		components = append(components, lifecycle.Func(r.monitor.LogIsolation))
+	}
 	if r.sites != nil {
 		components = append(components, r.sites)
 	}
