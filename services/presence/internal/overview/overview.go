@@ -90,6 +90,9 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	o.Edges = sorted(r.edges)
 	o.Routers = sorted(r.routers)
 
+	// The headline must judge the same rejections as the problems, so it precedes the rates of this sample.
+	failure := failureBehindTrouble(s, o, r.rates.rejections)
+
 	// The timeline must have this sample before the overview quotes its latest values and events.
 	r.events.step(s, o.GetProblems(), vanished)
 	r.history.advance(s.At)
@@ -99,7 +102,7 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 
 	o.Latest = r.history.latest()
 	o.LatestEvents = r.events.since(s.At.Add(-latestTime))
-	o.Headline = headline(o, r.events.list)
+	o.Headline = cmp.Or(failure, headline(o, r.events.list))
 	return o
 }
 

@@ -149,7 +149,7 @@ func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 	c := &counters{report: now, rates: map[lineName]float64{}, calls: map[string]float64{}}
 	c.rates[lineName{lineOpened, ""}] = increase(before.GetOpened(), now.GetOpened()) / passed
 	c.rates[lineName{lineDelivered, ""}] = increase(before.GetDeliveries(), now.GetDeliveries()) / passed
-	for name, n := range r.reasons(at, before.GetActivity(), now.GetActivity()) {
+	for name, n := range r.reasons(at, now.GetGroup(), before.GetActivity(), now.GetActivity()) {
 		c.rates[name] = n / passed
 	}
 
@@ -170,12 +170,12 @@ func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 
 // reasons returns the numbers of closes and rejections between two reports of an edge, by group. It also adds the
 // rejections to r.rejections, with their exact reasons.
-func (r *rates) reasons(at time.Time, before, now *fleetv1.Activity) map[lineName]float64 {
+func (r *rates) reasons(at time.Time, edgeGroup string, before, now *fleetv1.Activity) map[lineName]float64 {
 	counts := map[lineName]float64{}
 	for reason, n := range increases(before.GetClosed(), now.GetClosed()) {
 		counts[lineName{lineClosed, closedGroup(reason)}] += n
 		if reason == tooBig {
-			r.rejections.add(at, "messages", reason, n)
+			r.rejections.add(at, edgeGroup, "messages", reason, n)
 		}
 	}
 	for reason, n := range increases(before.GetRejectedJoins(), now.GetRejectedJoins()) {
@@ -183,13 +183,13 @@ func (r *rates) reasons(at time.Time, before, now *fleetv1.Activity) map[lineNam
 	}
 	for reason, n := range increases(before.GetRejectedSockets(), now.GetRejectedSockets()) {
 		counts[lineName{lineSockets, socketGroup(reason)}] += n
-		r.rejections.add(at, "sockets", reason, n)
+		r.rejections.add(at, edgeGroup, "sockets", reason, n)
 	}
 
 	// JoinRejections counts joins of RejectedJoins again, by the reason in the log of the edge. Only that text shows
 	// whether a token was valid but did not allow the topic. Such joins move from the group "token" to "forbidden".
 	for reason, n := range increases(before.GetJoinRejections(), now.GetJoinRejections()) {
-		r.rejections.add(at, "joins", reason, n)
+		r.rejections.add(at, edgeGroup, "joins", reason, n)
 		validToken := strings.HasPrefix(reason, "not allowed") || strings.HasPrefix(reason, "private channel")
 		if validToken {
 			counts[lineName{lineRejected, "forbidden"}] += n

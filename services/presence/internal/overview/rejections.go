@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/doctor"
 )
 
@@ -25,11 +26,12 @@ type rejection struct {
 	at    time.Time
 	what  string // such as "joins (token expired)"
 	count uint64
+	group string // of the edge
 }
 
-func (all *rejections) add(at time.Time, kind, reason string, count float64) {
+func (all *rejections) add(at time.Time, group, kind, reason string, count float64) {
 	if count > 0 {
-		*all = append(*all, rejection{at, rejectionName(kind, reason), uint64(count)})
+		*all = append(*all, rejection{at, rejectionName(kind, reason), uint64(count), group})
 	}
 }
 
@@ -78,6 +80,12 @@ func (all *rejections) findings(now time.Time, edges []doctor.Edge) []doctor.Fin
 			number(total), counted(clients, "client is", "clients are")),
 		Advice: advice,
 	}))}
+}
+
+// areManyOutside reports whether the rejections would be a problem without those of one group of edges.
+func (all *rejections) areManyOutside(group string, now time.Time, edges []doctor.Edge) bool {
+	others := slices.DeleteFunc(slices.Clone(*all), func(r rejection) bool { return choice.Includes(group, r.group) })
+	return len(others.findings(now, edges)) > 0
 }
 
 // socketGroup returns the group of a reason for which an edge rejected a socket.

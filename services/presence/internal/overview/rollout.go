@@ -2,9 +2,12 @@ package overview
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -73,6 +76,28 @@ func rolloutResult(o *fleetv1.Overview) *fleetv1.Headline {
 	default:
 		h.Title += " is paused"
 	}
+	return h
+}
+
+// failureBehindTrouble is the headline of a failed rollout if the only trouble is that its new group has rejected
+// clients; otherwise nil. Rejections stay a problem for a minute, in which they would hide the verdict on them.
+func failureBehindTrouble(s Sample, o *fleetv1.Overview, rejected rejections) *fleetv1.Headline {
+	state := o.GetRebalancing().GetRollout()
+	if state.GetStage() != fleetv1.RolloutStage_ROLLOUT_STAGE_FAILED {
+		return nil
+	}
+
+	troubles := slices.DeleteFunc(slices.Clone(o.GetProblems()), func(p *fleetv1.Problem) bool {
+		return p.GetLevel() != fleetv1.Level_LEVEL_TROUBLE
+	})
+	onlyRejections := len(troubles) == 1 && troubles[0].GetCheck() == checks.ClientsRejected.Name()
+	if !onlyRejections || rejected.areManyOutside(state.GetTo(), s.At, s.Fleet.Edges) {
+		return nil
+	}
+
+	h := rolloutResult(o)
+	h.Level = fleetv1.Level_LEVEL_TROUBLE // the group may still reject clients
+	h.Detail = strings.TrimSpace("That group has rejected many clients in the last minute. " + h.GetDetail())
 	return h
 }
 
