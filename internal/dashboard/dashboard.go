@@ -5,8 +5,8 @@
 // has the credentials of that session, and ends with its last page.
 //
 // The topics are "fleet" for the overview, "topic:NAME" for one topic of the fleet, and
-// "user:NAME" or "user:conn:ID" for connections. Pages push "search", "preview" and "run" to
-// "fleet", and ask the other topics for their state with "describe".
+// "user:NAME" or "user:conn:ID" for connections. Pages push "search", "compare", "preview" and
+// "run" to "fleet", and ask the other topics for their state with "describe".
 package dashboard
 
 import (

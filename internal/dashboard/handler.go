@@ -140,6 +140,8 @@ func (s *socket) push(ctx context.Context, topic, event string, text []byte) (an
 			return nil, err
 		}
 		return s.dashboard.deps.Fleet.search(ctx, query.Text), nil
+	case "compare":
+		return s.dashboard.deps.Fleet.compare(ctx, text)
 	case "preview":
 		return s.dashboard.preview(ctx, s.user, text)
 	case "run":
