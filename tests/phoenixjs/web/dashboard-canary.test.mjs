@@ -95,7 +95,15 @@ test("a canary of a green that rejects everybody cannot be resumed, and is shown
   await shows(".rollout .ends", "60 on blue");
   await agreesWithTheCommandLine();
   await eventually("nothing is left to pause", async () => (await buttons()).join() === "Start a rollout…");
+  await shows(".problems", "reject many clients");
+  assert.equal(await page.locator("h1").textContent(), "The canary in group green has failed");
   await checkScreens(page, "canary-failed");
+
+  await page.getByRole("button", { name: "Compare the options…" }).click();
+  await shows("dialog", "Group green now differs from blue in these options:");
+  assert.deepEqual(await page.locator("dialog li").allTextContents(), ["connect", "token_keys"]);
+  await checkScreens(page, "canary-options");
+  await page.keyboard.press("Escape");
 
   await page.getByRole("button", { name: "Start a rollout…" }).click();
   await shows("dialog dd", "has failed");
@@ -116,13 +124,22 @@ test("a canary that passes says so, and its buttons move the other clients, and 
   await agreesWithTheCommandLine();
   assert.deepEqual(await buttons(), ["Move all other clients to green…", "Abort, and go back to blue…"]);
   assert.doesNotMatch(await page.locator("main").textContent(), /green gets no clients/);
+  await shows(".edges thead", "No targets for blue and green until the rollout continues");
+  assert.deepEqual([...new Set(await page.locator(".edges td.number.medium").allTextContents())], ["–"]);
+  assert.equal(await page.locator("svg .target:is(line), .forecast, .thread").count(), 0);
+  assert.doesNotMatch(await page.locator("main").textContent(), /should have|target: /);
   await checkScreens(page, "canary-passed");
+
+  await page.getByRole("button", { name: "Compare the options…" }).click();
+  await shows("dialog", "Group green now has the same options as blue.");
+  await page.keyboard.press("Escape");
 
   await page.getByRole("button", { name: "Move all other clients to green…" }).click();
   await shows("dialog", "40 clients move from blue to green");
   await checkScreens(page, "canary-continue");
   await confirm("Move all other clients to green", "All other clients move");
   await shows(".rollout .ends", "60 on green");
+  await shows(".edges thead", "Clients that each edge should have");
   await shows(".rollout", /no verdict.*Group green gets the new clients/);
   assert.deepEqual(await buttons(), ["Abort, and go back to blue…"]);
   await checkScreens(page, "canary-complete");

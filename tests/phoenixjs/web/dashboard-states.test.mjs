@@ -434,7 +434,8 @@ test("the page names the chosen group, colours by group, and offers no second ab
   await page.getByText("Group blue has been chosen since").waitFor();
   const bands = await page.locator(".plane.clients .band").evaluateAll((all) => all.map((band) => band.classList[1]));
   assert.deepEqual(bands, scene.overview.edges.map(({ group }) => (group === "blue" ? "t0" : "t4")));
-  assert.deepEqual(await page.locator(".rollout button").allTextContents(), ["Pause the way back to blue…"]);
+  const buttons = await page.locator(".rollout button").allTextContents();
+  assert.deepEqual(buttons, ["Pause the way back to blue…", "Compare the options…"]);
   await checkScreens(page, "example-aborted");
 });
 
@@ -450,6 +451,21 @@ test("the page shows a canary with its share, and the group that serves while it
   await page.locator(".rollout").getByText("Canary of 5% (2,000 clients)").waitFor();
   await page.locator(".rollout").getByText("Group green gets the new clients.").waitFor();
   await checkScreens(page, "example-canary");
+});
+
+test("neither the table nor the chart has targets while a rollout is paused", async () => {
+  const scene = scenes.rollout();
+  const { rebalancing, time } = scene.overview;
+  rebalancing.began = new Date(Date.parse(time) - 20_000).toISOString();
+  rebalancing.overrides.rollout.paused = true;
+  rebalancing.rollout.stage = "ROLLOUT_STAGE_PAUSED";
+  const page = await open(scene);
+
+  await page.getByText("No targets for blue and green until the rollout continues").waitFor();
+  await page.locator(".line.edge").first().waitFor({ state: "attached" });
+  assert.equal(await page.locator("line.target, .forecast, .thread").count(), 0);
+  assert.doesNotMatch(await page.locator("main").textContent(), /should have|target: /);
+  await checkScreens(page, "rollout-paused");
 });
 
 test("a rollout is not complete while an edge of the old group does not report", async () => {

@@ -2,7 +2,7 @@
 
 import { el, must, type Child } from "../dom";
 import { drainButton } from "./edges";
-import type { Overview, Preview } from "./proto";
+import type { Comparison, Overview, Preview } from "./proto";
 import { act, show, type Request } from "./show";
 import type { Link } from "./link";
 import type { State } from "./state";
@@ -14,6 +14,9 @@ interface Field {
   options?: string[];
   kind?: "text" | "number" | "area";
 }
+
+/** Groups are the old and the new group of a rollout. */
+export type Groups = { from: string; to: string };
 
 const previewDelay = 250; // milliseconds after the last key
 
@@ -70,6 +73,21 @@ export class Dialog {
     this.focus();
   }
 
+  /** compare shows the options in which two groups differ now. */
+  async compare({ from, to }: Groups): Promise<void> {
+    const turn = ++this.turn;
+    this.preview = null;
+    this.fields.replaceChildren();
+    this.open(`Options of ${from} and ${to}`, [el("p", {}, "Loading…")]);
+    show(this.foot, el("span", { class: "grow" }), close("Close"));
+    this.focus();
+
+    const content = await this.send<Comparison>("compare", { from, to }).then(
+      (comparison) => differences({ from, to }, comparison),
+      (error: Error) => [el("p", { class: "bad", role: "alert" }, String(error.message))]);
+    if (turn === this.turn) show(this.effect, ...content);
+  }
+
   /** close closes the dialog, and ignores the responses that it waits for. */
   close(): void {
     this.box.close();
@@ -120,8 +138,12 @@ export class Dialog {
   }
 
   private push<T>(event: string, basis?: string): Promise<T> {
+    return this.send<T>(event, { ...this.payload(), basis });
+  }
+
+  private send<T>(event: string, payload: object): Promise<T> {
     const link = this.link();
-    return link ? link.push<T>(event, { ...this.payload(), basis }) : Promise.reject(new Error("This page has no connection to Skein."));
+    return link ? link.push<T>(event, payload) : Promise.reject(new Error("This page has no connection to Skein."));
   }
 
   private showPreview({ title, text, rows = [], command, allowed, scope, confirm }: Preview): void {
@@ -196,6 +218,16 @@ function fieldElement({ name, label, value, options, kind = "text" }: Field): HT
     ? el("select", { name }, ...options.map((option) => el("option", { selected: option === value }, option)))
     : kind === "area" ? el("textarea", { name, rows: 3, spellcheck: "false" }, value) : el("input", { name, type: kind, value, min: kind === "number" && 1, autocomplete: "off" });
   return el("label", {}, el("span", {}, label), input);
+}
+
+function differences({ from, to }: Groups, { options = [], omitted = [] }: Comparison): Child[] {
+  const differ = options.length > 0;
+  return [
+    el("p", {}, differ ? `Group ${to} now differs from ${from} in these options:` : `Group ${to} now has the same options as ${from}.`),
+    differ && el("ul", {}, ...options.map((key) => el("li", {}, el("code", {}, key)))),
+    ...omitted.map((text) => el("p", {}, text)),
+    differ && el("p", { class: "soft" }, "Edges do not report the values, so look them up in the configuration of each group."),
+  ];
 }
 
 function facts(rows: [string, Child][]): HTMLElement {

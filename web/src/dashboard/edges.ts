@@ -4,7 +4,7 @@
 import { el, svg, type Child } from "../dom";
 import { count, difference, latency, minute, missing, percent } from "./format";
 import type { Edge, Overview } from "./proto";
-import { colour, commonTarget } from "./shares";
+import { colour, commonTarget, heldGroups } from "./shares";
 import { act, show } from "./show";
 
 const foldAbove = 12; // edges; above this number, only edges that differ are listed
@@ -42,25 +42,33 @@ export class Edges {
     const edges = overview.edges ?? [];
     const drains = new Set(overview.rebalancing?.overrides?.drains?.map(({ edge }) => edge));
     const planned = Boolean(overview.rebalancing?.phase); // otherwise the targets are unknown
-    const differs = edges.filter((edge) => needsAttention(edge) || drains.has(edge.id));
+    const differs = edges.filter((edge) => needsAttention(edge, overview) || drains.has(edge.id));
     const folded = edges.length > foldAbove ? edges.length - differs.length : 0;
     const shown = !folded ? edges : this.open ? [...differs, ...edges.filter((edge) => !differs.includes(edge))] : differs;
-    const top = headroom * Math.max(1, ...edges.flatMap(({ connections = 0, target = 0 }) => [connections, target]));
-    const explanation = ["Clients that each edge should have", planned ? commonTarget(edges) : missing].filter(Boolean).join(": ");
+    const top = headroom * Math.max(1, ...edges.flatMap((edge) => [edge.connections ?? 0, targetOf(edge, overview) ?? 0]));
+    const held = heldGroups(overview);
+    const explanation = held.length > 0
+      ? el("span", { class: "medium" }, `No targets for ${held.join(" and ")} until the rollout continues`)
+      : el("span", { class: "medium target-key" },
+        ["Clients that each edge should have", planned ? commonTarget(edges) : missing].filter(Boolean).join(": "));
     const moving = ["PHASE_MOVING", "PHASE_DRAINING", "PHASE_WEIGHTING"].includes(overview.rebalancing?.phase ?? "");
     const grouped = edges.some(({ group }) => group);
     this.explainsDash ||= shown.some(({ gone, deliveryP99Ms }) => !gone && !deliveryP99Ms);
     show(this.box,
       el("table", {},
         el("caption", { class: "hidden" }, "Edges"),
-        el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Edge"), grouped && el("th", { scope: "col" }, "Group"), el("th", { scope: "col", class: "bars" }, el("span", { class: "medium target-key" }, explanation)),
+        el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Edge"), grouped && el("th", { scope: "col" }, "Group"), el("th", { scope: "col", class: "bars" }, explanation),
           ...[["Clients", ""], ["Off target", "medium"], ["99\u00a0% delivered\u00a0in", ""], ["CPU", "wide"], ["Balancer weight", "wide"]].map(([name, kind]) => el("th", { scope: "col", class: `number ${kind}` }, name)),
           el("th", {}, el("span", { class: "hidden" }, "Action")))),
         el("tbody", {}, ...(shown.length ? shown.map((edge) => row(edge, top, overview, { moving, planned, grouped })) : [emptyRow()]))),
       folded > 0 && el("button", { type: "button", class: "link fold", "data-fold": "", "aria-expanded": String(this.open) },
-        this.open ? "Show only edges that need attention" : `${count(folded)} more, each within 2 % of its target`),
+        this.open ? "Show only edges that need attention" : `${count(folded)} more${held.length > 0 ? "" : ", each within 2 % of its target"}`),
       this.explainsDash && el("p", { class: "more" }, "An edge has no delivery time in a second in which it delivers no published message."));
-    this.drawThreads(moving ? flows(shown) : []);
+
+    // A running canary moves its few clients towards the targets.
+    const canaryRuns = overview.rebalancing?.rollout?.stage === "ROLLOUT_STAGE_RUNNING";
+    const movable = shown.filter((edge) => canaryRuns || targetOf(edge, overview) !== null);
+    this.drawThreads(moving ? flows(movable) : []);
   }
 
   private drawThreads(flows: Flow[]): void {
@@ -120,7 +128,14 @@ function flows(edges: Edge[]): Flow[] {
   return Array.from({ length: Math.max(from.length, to.length) }, (_, i) => ({ from: from[i % from.length]?.id ?? "", to: to[i % to.length]?.id ?? "" }));
 }
 
-function needsAttention({ late, gone, state, connections = 0, target = 0 }: Edge): boolean {
+// targetOf returns null while a canary or a paused rollout holds the group of the edge.
+function targetOf({ group, target = 0 }: Edge, overview: Overview): number | null {
+  return heldGroups(overview).includes(group || "blue") ? null : target;
+}
+
+function needsAttention(edge: Edge, overview: Overview): boolean {
+  const { late, gone, state, connections = 0 } = edge;
+  const target = targetOf(edge, overview) ?? connections;
   return Boolean(late || gone) || state !== "EDGE_STATE_READY" || Math.abs(connections - target) > Math.max(2, 0.02 * target);
 }
 
@@ -137,17 +152,19 @@ export function drainButton(edge: Edge, overview: Overview, kind = "link"): Chil
 }
 
 function row(edge: Edge, top: number, overview: Overview, { moving, planned, grouped }: Record<string, boolean>): HTMLElement {
-  const { id, connections = 0, target = 0, state } = edge;
+  const { id, connections = 0, state } = edge;
+  const target = targetOf(edge, overview);
   const draining = isDrained(edge, overview) || state === "EDGE_STATE_DRAINING";
   const drain = connections > 0 ? "draining" : "drained";
   const note = edge.gone ? `no reports since ${minute(edge.gone)}` : edge.late ? "late" : draining ? drain : state === "EDGE_STATE_STARTING" ? "starting" : "";
+  const growing = moving && !draining && connections < 0.98 * (target ?? 0);
   const number = (kind: string, ...content: Child[]) => el("td", { class: `number ${kind}` }, ...content);
   return el("tr", { "data-key": id, class: edge.gone ? "gone" : "" },
     el("th", { scope: "row" }, el("button", { type: "button", class: "id", "data-process": id }, id), note && " ", note && el("span", { class: edge.late || edge.gone ? "bad" : "soft" }, note)),
     grouped && el("td", { class: "group" }, edge.group || el("span", { class: "soft" }, "none")),
-    el("td", { class: "bars" }, bar(connections / top, target / top, edge.late ? "late" : moving && !draining && connections < 0.98 * target ? "growing" : "")),
+    el("td", { class: "bars" }, bar(connections / top, target === null ? null : target / top, edge.late ? "late" : growing ? "growing" : "")),
     number("clients", edge.gone ? "–" : count(connections)),
-    number("medium", edge.gone || draining ? "" : planned ? difference(connections - target) : missing),
+    number("medium", edge.gone || draining ? "" : planned && target !== null ? difference(connections - target) : missing),
     number(edge.late ? "bad" : "", latency(edge.deliveryP99Ms)),
     number("wide", edge.gone ? "" : percent(edge.cpu)),
     number("wide", edge.gone ? "" : draining ? "drain" : percent((edge.weight ?? 0) / 100)),
@@ -158,10 +175,10 @@ function emptyRow(): HTMLElement {
   return el("tr", { "data-key": "" }, ...["–", "", "–", "–", "–", "–", "–", ""].map((text, i) => el("td", { class: ["", "bars", "number", "number medium", "number", "number wide", "number wide", ""][i] }, text)));
 }
 
-function bar(share: number, target: number, kind: string): SVGSVGElement {
+function bar(share: number, target: number | null, kind: string): SVGSVGElement {
   const width = (value: number) => `${(100 * value).toFixed(2)}%`;
   return svg("svg", { class: "bar-plane", "aria-hidden": "true" },
     svg("rect", { class: `fill ${kind}`, y: 9, height: 15, width: width(share) }),
     kind && svg("rect", { class: `pattern ${kind}`, y: 9, height: 15, width: width(share) }),
-    svg("line", { class: "target", x1: width(target), x2: width(target), y1: 0, y2: 33 }));
+    target !== null && svg("line", { class: "target", x1: width(target), x2: width(target), y1: 0, y2: 33 }));
 }

@@ -3,7 +3,7 @@
 import "./dashboard.css";
 import { decoded, must, skipLink } from "../dom";
 import { theme } from "../theme";
-import { Dialog } from "./dialog";
+import { Dialog, type Groups } from "./dialog";
 import { FleetPage } from "./fleet";
 import { clock, duration } from "./format";
 import { Link, loadSession } from "./link";
@@ -97,9 +97,11 @@ function showLive(): void {
 }
 
 document.addEventListener("click", (event) => {
-  const { dataset } = (event.target as Element).closest<HTMLElement>("[data-act], [data-process], [data-copy], [data-retry]") ?? {};
+  const buttons = "[data-act], [data-compare], [data-process], [data-copy], [data-retry]";
+  const { dataset } = (event.target as Element).closest<HTMLElement>(buttons) ?? {};
   if (!dataset) return;
   if (dataset.act) dialog.ask(JSON.parse(dataset.act) as Request);
+  if (dataset.compare) void dialog.compare(JSON.parse(dataset.compare) as Groups);
   if (dataset.process) dialog.describe(dataset.process);
   if (dataset.copy) void navigator.clipboard.writeText(dataset.copy).then(() => must("#copied").textContent = "Copied.");
   if (dataset.retry !== undefined) link?.retry();

@@ -33,7 +33,7 @@ export interface Plot {
 export interface View {
   track: Track;
   times: number[]; // of all values of the track
-  plan: { edges: Edge[]; until: number } | null; // for the chart of a rebalance
+  plan: { edges: Edge[]; until: number; held: boolean } | null; // for the chart of a rebalance; held hides targets
   edges: Edge[]; // that the fleet has now
   groups: Map<string, string | undefined>; // by the id of each edge in the track
   late: Set<string>; // ids of edges
@@ -115,8 +115,8 @@ function stack(view: View, edges: [string, number[]][], total: number[], scale: 
 }
 
 function lines(view: View, edges: [string, number[]][], scale: Scale, height: number): SVGElement[] {
-  const { edges: planned = [], until = 0 } = view.plan ?? {};
-  const target = targets(planned).at(-1) ?? 0;
+  const { edges: planned = [], until = 0, held } = view.plan ?? {};
+  const target = held ? 0 : targets(planned).at(-1) ?? 0;
   const common = commonTarget(planned);
   const shown = edges.map(([edge, list]) => ({ edge, ...visible(scale, view.times, list) }))
     .filter(({ values }) => values.some((value) => !Number.isNaN(value)));
@@ -144,6 +144,12 @@ function lines(view: View, edges: [string, number[]][], scale: Scale, height: nu
     text.append(...(texts[i] ?? []).map((part) => svg("tspan", { class: colour(planned, part) }, part)));
     return text;
   });
+  const curves = shown.map((points) => path(line(scale, points, y), `line edge ${colour(planned, points.edge)}`));
+  if (held) {
+    const tick = below(top / 1.04);
+    return [...grid(view, scale, y(tick), count(tick)), ...curves, ...names];
+  }
+
   const forecasts = until <= now ? [] : ends.map(({ edge, value }) => {
     const own = planned.find(({ id }) => id === edge)?.target ?? 0;
     return path(line(scale, { times: [now, until], values: [value, own] }, y), `forecast ${colour(planned, edge)}`);
@@ -151,7 +157,7 @@ function lines(view: View, edges: [string, number[]][], scale: Scale, height: nu
   return [
     ...(common ? [target] : targets(planned)).map((value) => path(`M0 ${y(value).toFixed(1)}H${scale.width}`, "target")),
     ...forecasts,
-    ...shown.map((points) => path(line(scale, points, y), `line edge ${colour(planned, points.edge)}`)),
+    ...curves,
     label(0, y(target) + 15, common ? `target: ${common}` : `highest target: ${count(target)}`, "tick halo"),
     ...names,
   ];

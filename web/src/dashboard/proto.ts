@@ -249,6 +249,12 @@ export interface Session {
   demo?: boolean;
 }
 
+/** Comparison has the options in which two groups differ, and sentences on what it leaves out. */
+export interface Comparison {
+  options?: string[];
+  omitted?: string[];
+}
+
 /** Preview describes the effect of an action before it is run. */
 export interface Preview {
   title: string;

@@ -47,7 +47,7 @@ export function rolloutPart(overview: Overview): Child {
     el("p", {}, summary, " ", servingGroup(overview)),
     details.length > 0 && el("ul", { class: "verdict" }, ...details.map((line) => el("li", {}, line))),
     ...progress(overview, state),
-    el("p", { class: "buttons" }, ...buttons(state, overrides.rollout.to)));
+    el("p", { class: "buttons" }, ...buttons(state, overrides.rollout.to), compareButton(state)));
 }
 
 function progress({ edges = [], rebalancing }: Overview, { from = "", to = "", left }: RolloutState): Child[] {
@@ -68,6 +68,11 @@ function progress({ edges = [], rebalancing }: Overview, { from = "", to = "", l
     el("progress", { max: Math.max(1, old + moved), value: moved, "aria-label": label }),
     el("p", { class: "ends" }, ...ends.map((text) => el("span", {}, text))),
   ];
+}
+
+function compareButton({ from, to }: RolloutState): Child {
+  const attributes = { type: "button", class: "link", disabled: !act.enabled };
+  return el("button", { ...attributes, "data-compare": JSON.stringify({ from, to }) }, "Compare the options…");
 }
 
 // target is the group to which the clients move, which is the old one after an abort.

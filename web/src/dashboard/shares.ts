@@ -1,7 +1,7 @@
 // The colours and the targets of edges, on which the charts and the table of edges must agree.
 
 import { count } from "./format";
-import type { Edge } from "./proto";
+import type { Edge, Overview } from "./proto";
 
 /** colours is the number of colours for edges. None is red or amber, which are for problems. */
 export const colours = 6;
@@ -24,6 +24,15 @@ export function colour(edges: Pick<Edge, "id" | "group">[], id: string): string 
   const others = groups.filter((name) => !namedColours.has(name));
   const free = [1, 2, 3, 5];
   return `t${namedColours.get(group) ?? free[others.indexOf(group) % free.length]}`;
+}
+
+/**
+ * heldGroups returns the two groups of a canary or a paused rollout. Their targets mean nothing: the planner gives one
+ * group all clients, but does not move them there.
+ */
+export function heldGroups({ rebalancing }: Overview): string[] {
+  const { from = "", to = "", paused } = rebalancing?.overrides?.rollout ?? {};
+  return paused ? [from, to] : [];
 }
 
 /** targets returns the different targets of the edges that accept clients, the lowest first. */

@@ -9,6 +9,7 @@ import type { History, Track } from "./history";
 import { unknownFigures } from "./lists";
 import { legendValue, plots, swatch, type Plot, type View } from "./plots";
 import type { Edge, Overview } from "./proto";
+import { heldGroups } from "./shares";
 import { show } from "./show";
 
 type Zoom = "hour" | "recent" | "plan";
@@ -32,7 +33,7 @@ export class Charts {
   private readonly cursor = el("div", { class: "cursor", role: "slider", tabindex: 0, "aria-label": "Time in the charts" });
   private zoom: Zoom = "hour";
   private selected = false; // the user selected the range
-  private plan: { from: number; to: number; ended: boolean; edges: Edge[] } | null = null;
+  private plan: { from: number; to: number; ended: boolean; edges: Edge[]; held: boolean } | null = null;
   private overview: Overview | null = null;
   private at: number | null = null; // the time under the pointer, or that the keyboard selected
   private drawn = "";
@@ -71,12 +72,13 @@ export class Charts {
     const now = Date.parse(overview.time);
     const { began, secondsLeft = 0 } = overview.rebalancing ?? {};
     const edges = overview.edges ?? [];
+    const held = heldGroups(overview).length > 0;
     if (began) {
       const from = Math.max(Date.parse(began) - 15 * second, now - 600 * second);
-      this.plan = { from, to: now + secondsLeft * 1.2 * second, ended: false, edges };
+      this.plan = { from, to: now + secondsLeft * 1.2 * second, ended: false, edges, held };
     } else if (this.plan) {
       if (!this.plan.ended) this.plan = { ...this.plan, to: now + settling, ended: true };
-      if (now <= this.plan.to) this.plan.edges = edges;
+      if (now <= this.plan.to) this.plan = { ...this.plan, edges, held };
       if (now - this.plan.from > 600 * second) this.plan = null;
     }
     if (this.selected && (this.plan || this.zoom !== "plan")) return;
@@ -128,7 +130,7 @@ export class Charts {
       this.drawn = state;
       this.scale = new Scale(from, to, width);
       const plan = this.zoom === "plan" && this.plan
-        ? { edges: this.plan.edges, until: moving ? track.end + (overview.rebalancing?.secondsLeft ?? 0) * second : 0 }
+        ? { ...this.plan, until: moving ? track.end + (overview.rebalancing?.secondsLeft ?? 0) * second : 0 }
         : null;
       const times = Array.from({ length: track.length }, (_, i) => track.end - (track.length - 1 - i) * track.interval);
       const narrow = (this.element.clientWidth || width) - width < narrowPixels / 4;
