@@ -96,7 +96,13 @@ func (c *Congestion) Admits(topic string, bytes int) bool {
 		return true
 	}
 
-	if !quiet || c.spared > window { // many topics with one message each are load, too
+	// A large message can take a quiet topic beyond its share. Such messages leave room for topics that stay within it.
+	allowance := window
+	if !c.quiet(topic) {
+		allowance = window / 2
+	}
+
+	if !quiet || c.spared > allowance { // many topics with one message each are load, too
 		c.rejected = now
 		return false
 	}

@@ -54,3 +54,24 @@ func TestControl(t *testing.T) {
 		})
 	}
 }
+
+func TestLargeMessagesLeaveRoomForQuietTopics(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := Congestion{Limit: 4 * minWindow}
+		c.Add(c.Limit)
+		c.Done(1)
+
+		const large = 2 * minWindow
+		if !c.Admits("first", large) {
+			t.Error("the first message of a topic was rejected")
+		}
+
+		time.Sleep(time.Second) // virtual time
+		for i := range 40 {
+			c.Admits(fmt.Sprint("busy", i), minWindow/3)
+		}
+		if !c.Admits("quiet", 100) {
+			t.Error("the quiet topic was rejected")
+		}
+	})
+}
