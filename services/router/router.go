@@ -151,7 +151,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 
 	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version,
-		Histories: options.HistoryRules, EdgeChanges: true}
+		Histories: options.HistoryRules, EdgeChanges: true, Site: cfg.Site}
 	previous.RouterHello(hello)
 	m := peers.New(x, peers.Config{
 		Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log,

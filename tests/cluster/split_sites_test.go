@@ -41,6 +41,9 @@ func TestSplitIsNotSuspectedBetweenConnectedSites(t *testing.T) {
 				if got := s.outcomes() + s.reported("a1") + s.reported("b1"); got != "" || s.logged("two groups") {
 					s.t.Errorf("got %q or a line in the log, want neither", got)
 				}
+				if s.logged("an absent router may have accepted messages") {
+					s.t.Error("a router has run a round")
+				}
 				s.play("1s") // the messages of outcomes cross the bridge
 				clients := s.joined(splitTopic)
 				sub, end := s.subscribe(s.router("b1"), splitTopic)

@@ -128,14 +128,13 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	defer l.uplink.deps.Watchdog.Remove(watch)
 
 	first := &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)}
-	newFormer := l.uplink.core.formerChanges(stream)
 	if !stream.bootstrap {
 		first.Absent = l.uplink.absences.all(time.Now())
-		first.Former = newFormer()
 	}
 
 	newOverrides := choice.Changes(l.uplink.overrides)
 	rivals := l.uplink.core.lastingRivals(stream)
+	newFormer := l.uplink.core.formerChanges(stream)
 	err := pump.Stream[item, meshv1.AttachRequest, meshv1.AttachResponse]{
 		First: first,
 		Queue: stream.out,

@@ -37,10 +37,11 @@ type routerStream struct {
 	dismissed  bool          // the router has ended the stream because this edge was silent
 	timedOut   bool          // this edge has ended it because the router was silent
 
-	// The core's mu guards all remaining fields. Only the stream's receiver writes the first four, so it may read
+	// The core's mu guards all remaining fields. Only the stream's receiver writes the first five, so it may read
 	// them without the lock.
 	id          string // of the router, "" before its hello
 	incarnation uint64
+	site        string
 	inbox       *inbox // of the router, set by its hello
 	view        *view  // last view that the router reported; nil before the first
 

@@ -41,6 +41,7 @@ func (c *core) handleHello(stream *routerStream, hello *meshv1.Hello) bool {
 
 	stream.id = hello.GetId()
 	stream.incarnation = hello.GetIncarnation()
+	stream.site = hello.GetSite()
 
 	previous := c.inboxes[stream.id]
 	stream.inbox = previous

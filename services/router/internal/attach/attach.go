@@ -220,7 +220,8 @@ func (p *edgeStream) adopted(routers []string) {
 
 // noteFormer handles the routers that an edge has served before. former may be nil.
 func (s *Server) noteFormer(former *meshv1.FormerRouters) {
-	if former == nil || s.groups == nil {
+	otherSite := former.GetSite() != s.hello.GetSite() // the bridge reports what it loses
+	if former == nil || s.groups == nil || otherSite {
 		return
 	}
 

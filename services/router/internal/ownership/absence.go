@@ -134,8 +134,8 @@ func (a *Absence) Divided(rival *meshv1.Member, now time.Time) {
 	r.heardAt = now
 }
 
-// Abandoned reports routers that have served an edge of this fleet until a time, without ever being absent here. They
-// cause one round, unless one has run since then.
+// Abandoned reports routers that have served an edge of this fleet until a time, and that this group has never met.
+// They cause one round, unless one has run since then.
 func (a *Absence) Abandoned(routers []*meshv1.Member, lostAt time.Time) {
 	if a.last.At.After(lostAt) {
 		return

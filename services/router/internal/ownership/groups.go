@@ -141,9 +141,9 @@ func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 	g.judge(now)
 }
 
-// RanBeside reports whether the routers that an edge has lost at a time were another group of this site, and whether
-// this group already ran then. Its clients have missed their messages in that case. After an ordinary restart of all
-// routers, the new ones have started later.
+// RanBeside reports whether the routers that an edge has lost at a time were another group, and whether this group
+// already ran then. Its clients have missed their messages in that case. After an ordinary restart of all routers, the
+// new ones have started later.
 func (g *Groups) RanBeside(former []*meshv1.Member, lostAt time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -160,12 +160,7 @@ func (g *Groups) RanBeside(former []*meshv1.Member, lostAt time.Time) bool {
 		}
 		overlap = overlap || cluster.StartOf(r.Incarnation).Before(lostAt)
 	}
-
-	if g.Sites == nil {
-		return overlap
-	}
-	remote, _ := g.Sites.Locate(routers) // the bridge reports what it loses
-	return overlap && !remote
+	return overlap
 }
 
 // Detached records that the stream of an edge has ended.

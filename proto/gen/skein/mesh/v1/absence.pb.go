@@ -186,7 +186,9 @@ type FormerRouters struct {
 	// Routers has the ids and incarnations of those in their last view.
 	Routers []*Member `protobuf:"bytes,1,rep,name=routers,proto3" json:"routers,omitempty"`
 	// Age is the time since the edge lost the last of them.
-	Age           *durationpb.Duration `protobuf:"bytes,2,opt,name=age,proto3" json:"age,omitempty"`
+	Age *durationpb.Duration `protobuf:"bytes,2,opt,name=age,proto3" json:"age,omitempty"`
+	// Site is that of their hello.
+	Site          string `protobuf:"bytes,3,opt,name=site,proto3" json:"site,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -233,6 +235,13 @@ func (x *FormerRouters) GetAge() *durationpb.Duration {
 		return x.Age
 	}
 	return nil
+}
+
+func (x *FormerRouters) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
 }
 
 // Rounds tells an edge about the rounds of refetches at a router.
@@ -315,10 +324,11 @@ const file_skein_mesh_v1_absence_proto_rawDesc = "" +
 	"\vEndedRouter\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
-	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\"m\n" +
+	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\x81\x01\n" +
 	"\rFormerRouters\x12/\n" +
 	"\arouters\x18\x01 \x03(\v2\x15.skein.mesh.v1.MemberR\arouters\x12+\n" +
-	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\x80\x01\n" +
+	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x12\n" +
+	"\x04site\x18\x03 \x01(\tR\x04site\"\x80\x01\n" +
 	"\x06Rounds\x123\n" +
 	"\x06absent\x18\x01 \x03(\v2\x1b.skein.mesh.v1.AbsentRouterR\x06absent\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12+\n" +

@@ -108,7 +108,9 @@ type Hello struct {
 	// LeavingCuts is set by every router. Only 0.14.0 reads it.
 	LeavingCuts bool `protobuf:"varint,10,opt,name=leaving_cuts,json=leavingCuts,proto3" json:"leaving_cuts,omitempty"`
 	// EdgeChanges is set by routers that understand PeerRequest.edge_changes.
-	EdgeChanges   bool `protobuf:"varint,11,opt,name=edge_changes,json=edgeChanges,proto3" json:"edge_changes,omitempty"`
+	EdgeChanges bool `protobuf:"varint,11,opt,name=edge_changes,json=edgeChanges,proto3" json:"edge_changes,omitempty"`
+	// Site is set by routers that have one.
+	Site          string `protobuf:"bytes,12,opt,name=site,proto3" json:"site,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -218,6 +220,13 @@ func (x *Hello) GetEdgeChanges() bool {
 		return x.EdgeChanges
 	}
 	return false
+}
+
+func (x *Hello) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
 }
 
 // HistoryRules summarizes the options of a router for histories.
@@ -360,7 +369,7 @@ type AttachRequest struct {
 	// Rivals is sent with each heartbeat. It has the routers that this edge hears, and that own topics
 	// in a view without the receiver.
 	Rivals []*Member `protobuf:"bytes,10,rep,name=rivals,proto3" json:"rivals,omitempty"`
-	// Former is sent once on each regular stream: with its hello, or with the heartbeat after a change.
+	// Former is sent with the next heartbeat of each regular stream after the edge has lost these routers.
 	Former        *FormerRouters `protobuf:"bytes,11,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3134,7 +3143,7 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1bskein/mesh/v1/absence.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xfc\x02\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1bskein/mesh/v1/absence.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\x90\x03\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -3147,7 +3156,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x04cuts\x18\t \x01(\bR\x04cuts\x12!\n" +
 	"\fleaving_cuts\x18\n" +
 	" \x01(\bR\vleavingCuts\x12!\n" +
-	"\fedge_changes\x18\v \x01(\bR\vedgeChanges\"<\n" +
+	"\fedge_changes\x18\v \x01(\bR\vedgeChanges\x12\x12\n" +
+	"\x04site\x18\f \x01(\tR\x04site\"<\n" +
 	"\fHistoryRules\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x06R\x06topics\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
