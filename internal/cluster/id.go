@@ -39,9 +39,6 @@ func OpaqueID(id string) string {
 // NewIncarnation returns the incarnation of a process that starts now.
 func NewIncarnation() uint64 { return uint64(max(time.Now().UnixMilli(), 1)) }
 
-// StartOf returns when the process with an incarnation has started, on the clock of its host.
-func StartOf(incarnation uint64) time.Time { return time.UnixMilli(int64(incarnation)) }
-
 // CheckID reports why id is not a valid member id.
 func CheckID(id string) error {
 	if id == "" || len(id) > MaxIDLen {

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -158,7 +157,8 @@ func (g *Groups) RanBeside(former []*meshv1.Member, lostAt time.Time) bool {
 		if slices.Contains(routers, r) {
 			return false
 		}
-		overlap = overlap || cluster.StartOf(r.Incarnation).Before(lostAt)
+		started := time.UnixMilli(int64(r.Incarnation)) //nolint:gosec // an incarnation is a start time
+		overlap = overlap || started.Before(lostAt)
 	}
 	return overlap
 }
