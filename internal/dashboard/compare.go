@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/choice"
+	"github.com/skein-mesh/skein/internal/previous"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -56,7 +57,7 @@ func comparisonOf(resp *fleetv1.CompareOptionsResponse, edges []*fleetv1.Edge, g
 
 	c := comparison{Options: resp.GetOptions()}
 	isOld := func(e *fleetv1.Edge) bool {
-		return slices.Contains(compared, e.GetId()) && strings.HasPrefix(e.GetVersion(), "0.14.")
+		return slices.Contains(compared, e.GetId()) && previous.RunsOn(e)
 	}
 	if slices.ContainsFunc(edges, isOld) {
 		c.Omitted = append(c.Omitted, "That leaves out the options that need a restart, which edges of 0.14 do not report.")

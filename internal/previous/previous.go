@@ -2,7 +2,7 @@
 // go in the release after 0.15.0, when version.Compatible no longer admits 0.14.0. Reserve the numbers of the fields
 // then.
 //
-// The functions of this package set fields that only 0.14.0 reads. Each says what that release does without them.
+// Most functions of this package set fields that only 0.14.0 reads. Each says what that release does without them.
 // These further ones are sent for it too, from the package of their subject:
 //
 //   - AttachResponse.restriction, see SetRestriction of the router's package attach. Without it, an edge of 0.14.0 that
@@ -28,8 +28,14 @@
 package previous
 
 import (
+	"strings"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
+
+// RunsOn reports whether an edge runs that release, whose reports lack some options and causes of failures.
+func RunsOn(e *fleetv1.Edge) bool { return strings.HasPrefix(e.GetVersion(), "0.14.") }
 
 // RouterHello completes the hello of a router. Otherwise 0.14.0 would move no subscription of a backend, send the
 // publishes of a chain one by one, and register and flood all topics after each change of the view.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/previous"
 	"github.com/skein-mesh/skein/pkg/grant"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -66,7 +67,7 @@ var limits = map[cause][]string{ //nolint:gochecknoglobals // a constant table
 // uncounted returns the limits that the clients of an edge may reach without a count in its report. Edges tell only
 // digests of their options, so nothing but the count of the old group tells a raised limit from a lowered one.
 func uncounted(e *fleetv1.Edge) []cause {
-	if !runs014(e) {
+	if !previous.RunsOn(e) {
 		return nil
 	}
 
@@ -76,8 +77,6 @@ func uncounted(e *fleetv1.Edge) []cause {
 	}
 	return causes
 }
-
-func runs014(e *fleetv1.Edge) bool { return strings.HasPrefix(e.GetVersion(), "0.14.") }
 
 // followsFromRule reports whether a changed rule for pushes explains a cause, without the count of the old group.
 func (c cause) followsFromRule(differing []string) bool {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/internal/previous"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -50,7 +51,7 @@ func (c *comparison) update(ctx context.Context, fleet command.Fleet, s snapshot
 	default:
 		c.options, c.unanswered = resp.GetOptions(), resp.GetUnanswered()
 		c.known, c.problem = true, nil
-		c.partial = slices.ContainsFunc(s.of(c.from), runs014) || slices.ContainsFunc(s.of(c.to), runs014)
+		c.partial = slices.ContainsFunc(s.of(c.from), previous.RunsOn) || slices.ContainsFunc(s.of(c.to), previous.RunsOn)
 	}
 }
 
