@@ -184,7 +184,10 @@ final Tests channelTests = {
         ]) {
       expectThrows<ArgumentError>(() => room.enqueue(event, payload, key: key));
     }
-    expect(scene.socket.frames.map((frame) => frame[3]), ['phx_join']);
+    expect(scene.socket.frames.map((frame) => frame[3]), [
+      'heartbeat',
+      'phx_join',
+    ]);
   },
   'a canceled message is not repeated, and a payload is copied': (scene) async {
     final room = await scene.joined();

@@ -23,7 +23,7 @@ final Tests patienceTests = {
     final client = await scene.open(scene.client())
       ..join('room');
     await scene.accept();
-    for (final (limit, heartbeats) in [(60, 1), (90, 3), (150, 5)]) {
+    for (final (limit, heartbeats) in [(60, 2), (90, 4), (150, 6)]) {
       await _expectTimeout(scene, limit);
       expect(scene.socket.payloads('heartbeat').length, heartbeats);
       await scene.elapse(1);

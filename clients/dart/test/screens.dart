@@ -204,7 +204,7 @@ final Tests screenTests = {
     await scene.settle();
     expect(
       [store.has('draft'), ...scene.socket.frames.map((frame) => frame[3])],
-      [false],
+      [false, 'heartbeat'],
     );
   },
 };

@@ -266,7 +266,8 @@ final Tests userTests = {
       ..upgrade()
       ..publish(1);
     await scene.settle();
-    expect([client.refusal, unnamed.frames.length], ['user not confirmed', 0]);
+    expect(client.refusal, 'user not confirmed');
+    expect(unnamed.frames.map((frame) => frame[3]), ['heartbeat']);
   },
   for (final (next, isSame) in [('7', true), ('8', false), ('', false)]) ...{
     'a client without an expected user meets "$next" after "7"': (scene) async {

@@ -177,9 +177,11 @@ final class Connection {
   }
 
   // Only the first frame shows whether the edge admits the client, and as whom.
+  // If a proxy has dropped the handshake's parameters, it sends none unasked.
   void _upgraded() {
     _isUpgraded = true;
     _backoff.cancelAside();
+    _beat();
   }
 
   void _open(Frame first) {

@@ -121,6 +121,7 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
         wasOpen = result == true
         // An edge can admit a client without a user if its token has expired during the handshake.
         if (!wasOpen || validToken?.isExpired == true) return null
+        beat() // If a proxy has dropped the handshake's parameters, the edge sends nothing unasked.
         val first = patience.within { frames.receive() }.getOrElse { Result.failure(silence(limit)) }
         first.onSuccess { patience.succeeded() }
         first.onFailure { end(Ending(ConnectionException("cannot read the first frame", cause = it))) }

@@ -23,7 +23,7 @@ class ExpectedUserTest {
         closeWith(1012)
         val refusals = listOf("unauthorized", "unauthorized", "unauthorized", "another user").map { reason ->
             upgrade()
-            assertEquals(emptyList(), socket.written.map { it.event })
+            assertEquals(listOf("heartbeat"), socket.written.map { it.event })
             closeWith(4403, """{"reason": "$reason", "status": 401}""")
             client.refusal.value
         }
@@ -147,7 +147,7 @@ class ExpectedUserTest {
         val unnamed = socket
         broadcast(1)
         assertEquals("user not confirmed", client.refusal.value)
-        assertEquals(emptyList(), unnamed.written)
+        assertEquals(listOf("heartbeat"), unnamed.written.map { it.event })
     }
 
     @Test

@@ -148,6 +148,7 @@ internal class Scene(
     /** Admits the client as a user. The default is the expected one, or else a guest. */
     fun open(known: String? = null) {
         upgrade()
+        socket.written.removeAt(0) // the heartbeat that asks for a first frame
         receive(Frame(null, null, "phoenix", "skein:user", json("""{"user": "${known ?: expectedUser.orEmpty()}"}""")))
     }
 
