@@ -111,12 +111,16 @@ func (w *rolloutWatch) judge(f choice.Fleet, now time.Time) (group string, certa
 		w.goneSince = now
 	}
 
-	return w.groups[gone].name, now.Sub(w.goneSince) >= allHeard
+	// The end also says whether the source takes its clients back, which only an instance that hears it can tell.
+	sourceIsUnheard := w.source().mayRunUnheard(f)
+	return w.groups[gone].name, now.Sub(w.goneSince) >= allHeard && !sourceIsUnheard
 }
+
+func (w *rolloutWatch) source() *watchedGroup { return w.groups[len(w.groups)-1] }
 
 // sourceReady reports whether the group that the rollout empties has lasted, and can take its clients back.
 func (w *rolloutWatch) sourceReady(f choice.Fleet, now time.Time) bool {
-	source := w.groups[len(w.groups)-1]
+	source := w.source()
 	ready := slices.ContainsFunc(f.Edges, func(e *fleetv1.Edge) bool {
 		return e.GetGroup() == source.name && e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY
 	})
