@@ -128,6 +128,10 @@ func (o *operator) begin(line, to string, then func(succeeded bool)) *job {
 		host: fmt.Sprint("10.8.1.", len(o.orders)), interrupt: cancel, done: make(chan struct{}),
 		began: time.Now(), before: o.visitors.now(), calm: o.expects.atRest(),
 	}
+	followsPause := len(o.orders) > 0 && o.orders[len(o.orders)-1].line == "rollout pause"
+	if followsPause && strings.Contains(line, "--continue") {
+		j.calm = false // it waits for a resume
+	}
 	if _, share, found := strings.Cut(line, "--canary "); found {
 		fmt.Sscanf(share, "%d", &j.share)
 		if strings.HasSuffix(share, "%") {
