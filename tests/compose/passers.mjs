@@ -14,8 +14,8 @@ async function edgeBehind(url) {
 
   try {
     await once(socket, "open", { signal });
-    socket.send(JSON.stringify(["1", "1", "passers", "phx_join", {}]));
-    socket.send(JSON.stringify(["1", "2", "passers", "skein:edge", {}]));
+    socket.send(JSON.stringify(["1", "1", "demo:passers", "phx_join", {}]));
+    socket.send(JSON.stringify(["1", "2", "demo:passers", "skein:edge", {}]));
     for await (const [frame] of on(socket, "message", { signal, close: ["close"] })) {
       const [, ref, , , payload] = JSON.parse(frame);
       if (ref === "2") return payload.response.edge;

@@ -17,9 +17,12 @@ import (
 const dockerWithCompose = `#!/bin/sh
 [ "$1" = compose ] || exec /usr/bin/docker "$@"
 shift
-case $* in *"${ABORT_BEFORE:-no command}"*) $COMPOSE run --rm -T skein rollout abort --detach >&2 ;; esac
-exec $COMPOSE "$@"
+case $* in *"${ABORT_BEFORE:-no command}"*) $REAL_COMPOSE run --rm -T skein rollout abort --detach >&2 ;; esac
+exec $REAL_COMPOSE "$@"
 `
+
+// throughDocker lets the script and scale call that program.
+const throughDocker = `PATH=$PWD:$PATH REAL_COMPOSE=$COMPOSE COMPOSE="docker compose" `
 
 // TestPipeline runs the script of the page in a fleet without groups: for two bad versions, and then two good ones.
 func TestPipeline(t *testing.T) {
@@ -48,7 +51,7 @@ func TestPipeline(t *testing.T) {
 		{"", "v3", "saved SKEIN_GROUP=blue SKEIN_EDGE_TAG=v3", "2 blue v3"},
 	} {
 		command := step.variable + " sh deploy.sh " + step.tag
-		out, err := m.attempt(t.Context(), "PATH=$PWD:$PATH "+command)
+		out, err := m.attempt(t.Context(), throughDocker+command)
 		t.Logf("%s:\n%s", command, out)
 		if (err != nil) != (step.tag == "bad") || !strings.Contains(out, step.output) {
 			t.Fatalf("got %v, want %q, and a failure only for a bad version", err, step.output)
@@ -114,7 +117,7 @@ func TestPipelineInAFolderOfInit(t *testing.T) {
 
 	deploy := func(name, app, variable string) (string, error) {
 		write("app.yaml", app)
-		out, err := m.attempt(t.Context(), "PATH=$PWD:$PATH "+variable+" sh deploy.sh v2")
+		out, err := m.attempt(t.Context(), throughDocker+variable+" sh deploy.sh v2")
 		t.Logf("%s: failure %v:\n%s", name, err != nil, out)
 		return out, err
 	}
