@@ -15,6 +15,9 @@ const (
 	// trimInterval is the least time between the closes of two dispensable connections. It bounds the further
 	// handshakes, and the ports that closed connections block.
 	trimInterval = 20 * time.Millisecond
+	// trimShare says that at least one in so many dispensable connections must be closed. If they come faster, the next
+	// calls take them at once, and each close would only cause a handshake.
+	trimShare = 10
 )
 
 // schedule sets the timer of an idle connection to the next moment at which tend has work.
@@ -105,6 +108,24 @@ func (p *Pool) dispensable(c *conn, took time.Duration) bool {
 	invited := c.multiplexed || c.stated.timeout > 0
 	surplus := len(p.ready) > 0 && len(p.waiting) == 0
 	return !invited && surplus && p.proof.handshake < took/10
+}
+
+// trims paces the closes of dispensable connections.
+type trims struct {
+	decided     time.Time // the last time at which a close was due
+	dispensable int       // connections since then
+}
+
+// allow counts a dispensable connection, and reports whether to close it.
+func (t *trims) allow(now time.Time) bool {
+	t.dispensable++
+	if now.Sub(t.decided) < trimInterval {
+		return false
+	}
+
+	keepsUp := t.dispensable <= trimShare
+	*t = trims{decided: now}
+	return keepsUp
 }
 
 // warmLimit returns how many connections may stay ready during a pause, beside the elder.

@@ -216,6 +216,24 @@ func TestBurstLeavesOneConnectionIfNewOnesAreCheap(t *testing.T) {
 	}
 }
 
+func TestClosesStopWhileTheyCannotKeepUp(t *testing.T) {
+	for perSecond, want := range map[int]int{10: 10, 50: 50, 500: 50, 1000: 0, 5000: 0} {
+		now := time.Unix(1e9, 0)
+		pace := trims{decided: now}
+		closes := 0
+		for range perSecond {
+			now = now.Add(second / time.Duration(perSecond))
+			if pace.allow(now) {
+				closes++
+			}
+		}
+		expect(t, fmt.Sprint("closes of ", perSecond, " in a second"), closes, want)
+
+		pace.allow(now.Add(second))
+		expect(t, "a close after the load", pace.allow(now.Add(2*second)), true)
+	}
+}
+
 func TestOnlyWarmConnectionsHaveQuickProbes(t *testing.T) {
 	withEachClient(t, func(t *testing.T, start func(...app) *site) {
 		for _, a := range []app{stating(time.Minute), {keeps: never, http2: true}} {

@@ -53,7 +53,7 @@ type Pool struct {
 	answered    int // open connections that have had a response
 	proof       proof
 	traffic     traffic
-	trimmed     time.Time   // when a dispensable connection was last closed
+	trims       trims
 	multiplexed bool        // the backend has chosen HTTP/2 for the latest connection
 	epoch       int         // connections of an earlier one are in doubt
 	trusted     *tls.Config // the latest result of cfg.TLS

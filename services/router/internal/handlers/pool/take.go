@@ -309,8 +309,7 @@ func (p *Pool) release(call *Call, r result) {
 	case c == p.proof.young && !c.retired:
 		c.idleSince = now
 		p.schedule(c, now)
-	case p.dispensable(c, now.Sub(call.began)) && now.Sub(p.trimmed) >= trimInterval:
-		p.trimmed = now
+	case p.dispensable(c, now.Sub(call.began)) && p.trims.allow(now):
 		p.end(c)
 	default:
 		p.offer(c, now)
