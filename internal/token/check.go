@@ -134,20 +134,22 @@ func (c *claims) UnmarshalJSON(text []byte) error {
 
 	// These claims grant nothing. One of another type counts as missing, so it rejects a
 	// token only if the configuration requires it.
-	_ = json.Unmarshal(known["iss"], &c.Issuer)
-	_ = json.Unmarshal(known["aud"], &c.Audience)
-	issuedAtErr := json.Unmarshal(known["iat"], &c.IssuedAt)
+	_ = unmarshalIfGiven(known["iss"], &c.Issuer)
+	_ = unmarshalIfGiven(known["aud"], &c.Audience)
+	issuedAtErr := unmarshalIfGiven(known["iat"], &c.IssuedAt)
 	inMilliseconds := c.IssuedAt != nil && c.IssuedAt.Year() > 9999
 	if issuedAtErr != nil || inMilliseconds {
 		c.IssuedAt = nil
 	}
 
-	for name, to := range map[string]**jwt.NumericDate{"exp": &c.ExpiresAt, "nbf": &c.NotBefore} {
-		if value, given := known[name]; given {
-			err = errors.Join(err, json.Unmarshal(value, to))
-		}
+	return errors.Join(unmarshalIfGiven(known["exp"], &c.ExpiresAt), unmarshalIfGiven(known["nbf"], &c.NotBefore))
+}
+
+func unmarshalIfGiven(value json.RawMessage, to any) error {
+	if value == nil {
+		return nil
 	}
-	return err
+	return json.Unmarshal(value, to)
 }
 
 var (

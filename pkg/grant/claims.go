@@ -3,6 +3,7 @@ package grant
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -118,36 +119,38 @@ func members(object []byte) (map[string]json.RawMessage, error) {
 		return nil, errors.New("must be UTF-8")
 	}
 
-	d := json.NewDecoder(bytes.NewReader(object))
-	first, err := d.Token()
+	// As package json does, it accepts the escape of half a surrogate pair. It reads a buffer without a copy.
+	d := jsontext.NewDecoder(bytes.NewBuffer(object), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	first, err := d.ReadToken()
 	if err != nil {
 		return nil, fmt.Errorf("must be a JSON object: %w", err)
 	}
-	if first != json.Delim('{') {
+	if first.Kind() != '{' {
 		return nil, errors.New("must be a JSON object")
 	}
 
 	all := map[string]json.RawMessage{}
-	for d.More() {
-		token, err := d.Token()
+	for d.PeekKind() == '"' {
+		token, err := d.ReadToken()
 		if err != nil {
 			return nil, err
 		}
-		name, _ := token.(string) // the decoder accepts nothing else here
-		var value json.RawMessage
-		if err := d.Decode(&value); err != nil {
+		name := token.String()
+
+		value, err := d.ReadValue()
+		if err != nil {
 			return nil, err
 		}
 		if _, twice := all[name]; twice {
 			value = nil
 		}
-		all[name] = value
+		all[name] = bytes.Clone(value)
 	}
 
-	if _, err := d.Token(); err != nil { // the closing brace
+	if _, err := d.ReadToken(); err != nil { // the closing brace
 		return nil, err
 	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+	if _, err := d.ReadToken(); !errors.Is(err, io.EOF) {
 		return nil, errors.New("must be one JSON object, and nothing after it")
 	}
 	return all, nil
