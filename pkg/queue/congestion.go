@@ -36,8 +36,14 @@ type Congestion struct {
 	rejected time.Time
 
 	offered map[string]int // recent bytes by topic, rejected ones included
-	spared  int            // bytes that quiet topics have added above the window
-	aged    time.Time      // when offered was halved and spared was reset
+	spared  spared
+	aged    time.Time // when offered was halved and spared was reset
+}
+
+// spared counts the bytes that quiet topics have added above the window. A large message can take such a topic beyond
+// its share. Those have an allowance of their own, so that they leave room for the topics that stay within it.
+type spared struct {
+	withinShare, beyondShare int
 }
 
 // Add records bytes that entered the queue.
@@ -96,17 +102,16 @@ func (c *Congestion) Admits(topic string, bytes int) bool {
 		return true
 	}
 
-	// A large message can take a quiet topic beyond its share. Such messages leave room for topics that stay within it.
-	allowance := window
+	used, allowance := &c.spared.withinShare, window
 	if !c.quiet(topic) {
-		allowance = window / 2
+		used, allowance = &c.spared.beyondShare, window/2
 	}
 
-	if !quiet || c.spared > allowance { // many topics with one message each are load, too
+	if !quiet || *used > allowance { // many topics with one message each are load, too
 		c.rejected = now
 		return false
 	}
-	c.spared += bytes
+	*used += bytes
 	return true
 }
 
@@ -139,7 +144,7 @@ func (c *Congestion) age(now time.Time) {
 	}
 
 	earlier := c.offered
-	c.offered, c.spared, c.aged = nil, 0, now
+	c.offered, c.spared, c.aged = nil, spared{}, now
 	for topic, bytes := range earlier {
 		bytes >>= seconds
 		if bytes > 0 {

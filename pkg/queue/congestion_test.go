@@ -66,7 +66,6 @@ func TestLargeMessagesLeaveRoomForQuietTopics(t *testing.T) {
 			t.Error("the first message of a topic was rejected")
 		}
 
-		time.Sleep(time.Second) // virtual time
 		for i := range 40 {
 			c.Admits(fmt.Sprint("busy", i), minWindow/3)
 		}
