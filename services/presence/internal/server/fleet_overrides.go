@@ -95,7 +95,7 @@ func (b *fleetState) inEffect(f choice.Fleet, now time.Time) (o *fleetv1.Overrid
 	end := &fleetv1.EndedRollout{Rollout: proto.CloneOf(b.overrides.GetRollout()), Gone: group}
 	end.Rollout.Canary = nil // every report would repeat its limits
 
-	o = revised(b.overrides, choice.End(choice.Of(b.overrides), end, b.rollout.sourceReady(f, now), now), now)
+	o = revised(b.overrides, choice.End(choice.Of(b.overrides), end, b.rollout.sourceMayBeReady(f, now), now), now)
 	o.EndedRollout = end
 	o.Rollout = nil
 	o.Verdict = nil

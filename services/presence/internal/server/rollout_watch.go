@@ -112,7 +112,7 @@ func (w *rolloutWatch) judge(f choice.Fleet, now time.Time) (group string, certa
 	}
 
 	// The end also says whether the source takes its clients back, which only an instance that hears it can tell.
-	sourceIsUnheard := w.source().mayRunUnheard(f)
+	sourceIsUnheard := w.source().mayRunUnheard(f) && !w.sourceReady(f, now)
 	return w.groups[gone].name, now.Sub(w.goneSince) >= allHeard && !sourceIsUnheard
 }
 
@@ -126,6 +126,12 @@ func (w *rolloutWatch) sourceReady(f choice.Fleet, now time.Time) bool {
 	})
 
 	return ready && !w.hasGone(source, f, now)
+}
+
+// sourceMayBeReady also counts a source that this instance cannot hear, so that a group which has gone and returned
+// does not get its clients in the meantime.
+func (w *rolloutWatch) sourceMayBeReady(f choice.Fleet, now time.Time) bool {
+	return w.sourceReady(f, now) || w.source().mayRunUnheard(f)
 }
 
 func (w *rolloutWatch) hasGone(g *watchedGroup, f choice.Fleet, now time.Time) bool {
