@@ -54,7 +54,7 @@ type core struct {
 	streams  map[string]*routerStream   // the attached streams without bootstrap streams, by router id
 	outside  map[ring.Member]bool       // true for routers of another group that have no vote; see [core.voters]
 	absent   map[ring.Member]time.Time  // when routers have last reported these as absent
-	former   *formerRouters             // nil until the edge has lost a whole group
+	former   []*formerRouters           // the groups that the edge has lost, oldest first
 
 	adopted      view        // decides which router owns a topic
 	earlierViews []ring.Ring // the views before it, until all announcements are complete

@@ -179,7 +179,7 @@ func (x *EndedRouter) GetAge() *durationpb.Duration {
 	return nil
 }
 
-// FormerRouters is the last group of routers of which an edge has lost all. A group that has run at the same
+// FormerRouters is a group of routers of which an edge has lost all. A group that has run at the same
 // time without meeting them learns from it that its clients may lack their messages.
 type FormerRouters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
