@@ -79,7 +79,7 @@ final class Skein {
       var responses = router.subscribe(request.build());
       stream.detach(outer);
       try {
-        for (boolean heartbeats = true; hasNext(responses, stream, heartbeats); ) {
+        while (hasNext(responses, stream)) {
           var response = responses.next();
           if (response.hasSubscribed() && !response.getSubscribed().getContinued()) {
             load.run();
@@ -87,7 +87,6 @@ final class Skein {
             handle.accept(response.getMessage());
           }
           request.setResumeToken(response.getResumeToken());
-          heartbeats = response.hasResumeToken(); // routers before 0.7.0 send none
           failures = 0;
         }
       } finally {
@@ -98,14 +97,10 @@ final class Skein {
   }
 
   /** Waits for the next response. It returns false if the stream has to be opened again. */
-  private static boolean hasNext(
-      Iterator<?> responses, Context.CancellableContext stream, boolean heartbeats) {
+  private static boolean hasNext(Iterator<?> responses, Context.CancellableContext stream) {
     // A proxy responds to pings even if the router is frozen, so only silence reveals that.
     CompletableFuture<Boolean> watchdog = new CompletableFuture<>();
-    if (heartbeats) {
-      watchdog.orTimeout(15 + Routers.EXTRA_SECONDS, TimeUnit.SECONDS)
-          .exceptionally(stream::cancel);
-    }
+    watchdog.orTimeout(15 + Routers.EXTRA_SECONDS, TimeUnit.SECONDS).exceptionally(stream::cancel);
     try {
       return responses.hasNext();
     } catch (StatusRuntimeException error) {
