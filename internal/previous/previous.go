@@ -22,6 +22,14 @@
 //   - NodeInfo.notes and Finding.specific_check, which doctor needs for the notes of such a process.
 //   - The option filter_params, see onlyForPreviousRelease of package conf.
 //   - HistoryEntry.age_ms of 0 beside erased_age_ms, and a resume token in the responses of a TakeResponse.
+//   - The note LooseConsent of package checks, which only such a process reports.
+//
+// These allow for what 0.14.0 lacks:
+//
+//   - The router's History cuts a page, because such an owner ignores the limit.
+//   - skein rollout accepts a canary without a verdict, and edges without a reason for waiting. It and the dashboard say
+//     when presence cannot compare the groups or describe the rollout.
+//   - skein confirm-off names the routers that do not know the command.
 //
 // Hello.histories and CloseChannelsResponse.prefix look like such flags, but stay: the first has the rules of a router,
 // and the second is public.
