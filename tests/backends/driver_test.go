@@ -25,8 +25,7 @@ type client struct{ name, scheme, command string }
 var clients = []client{
 	{"go", "", `exec ./goclient`},
 	{"node", "", `exec node "$DRIVERS/node.mjs" "$RELEASE/clients/node"`},
-	{"http", "http://", `grep -q resume_token "$RELEASE"/proto/skein/router/v1/router.proto || old=without-tokens
-		exec node "$DRIVERS/http.mjs" $old`},
+	{"http", "http://", `exec node "$DRIVERS/http.mjs"`},
 	{"python", "", `cd python && PYTHONPATH=. exec "$DRIVERS/../../../.ci/tool" python3 -B "$DRIVERS/python.py"`},
 	{"java", "", `cd java && exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp orders.jar Driver`},
 	{"package", "", packageDriver + "sync"},

@@ -30,9 +30,6 @@ func built(elements ...string) string {
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if _, err := os.Stat(filepath.Join(*release, "docs/java.md")); err != nil {
-		clients = slices.DeleteFunc(clients, func(c client) bool { return c.name == "java" }) // 0.6.0 has no guide
-	}
 	if _, err := os.Stat(filepath.Join(*release, "clients/python")); err != nil {
 		clients = slices.DeleteFunc(clients, func(c client) bool { return usesPackage(c.name) })
 	}

@@ -9,7 +9,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"math"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -29,12 +28,10 @@ func sends(t *testing.T, c contender) []figure {
 	a := connect(t, population{Edges: s.listen, Sockets: sized(pushTopics), PerTopic: 1, Joins: 1, Concurrency: 64, Resume: true})
 	from := joinSenders(t, s, a.topics(), `{"_skein":{"since":null,"connections":[]}}`)
 	plain := a.costOfMessage(t, s, from.backend(func() string { return "2" }))
-	keyed := cost{micros: math.NaN(), perSecond: math.NaN()}
-	if recognizesKeys(t, s) {
-		keyed = a.costOfMessage(t, s, from.backend(func() string { return "2;key=" + rand.Text() }))
-	} else if c == skein(t) {
+	if !recognizesKeys(t, s) {
 		t.Fatal("a repeated push was published twice")
 	}
+	keyed := a.costOfMessage(t, s, from.backend(func() string { return "2;key=" + rand.Text() }))
 	return []figure{
 		{name: "CPU per push without a key, us", value: plain.micros},
 		{name: "CPU per push with a key, us", value: keyed.micros},
@@ -42,7 +39,7 @@ func sends(t *testing.T, c contender) []figure {
 	}
 }
 
-// recognizesKeys repeats a push. Older versions take the key for a part of the ref.
+// recognizesKeys repeats a push.
 func recognizesKeys(t *testing.T, s *server) bool {
 	probe := joinSender(t, s.listen[0], "room:probe", "{}")
 	for range 2 {

@@ -95,7 +95,7 @@ func (f *hostFleet) list(service, port string) string {
 	return strings.Join(list, ",")
 }
 
-// configure sets the commands of a machine. They use only options that 0.5.0 has too.
+// configure sets the commands of a machine.
 func (f *hostFleet) configure(t *testing.T, m *machine) {
 	t.Helper()
 	config, seeds := filepath.Join(f.folder, "skein.yaml"), f.list(routerService, "7946")

@@ -57,7 +57,7 @@ router:
 	everyKey := []string{"--set=outbox.enabled=true,haproxy.enabled=true"}
 	for _, service := range []string{"edge", "router", "presence", "outbox", "haproxy"} {
 		for _, key := range keysOfService(t, service) {
-			if key != "image" && key != "enabled" { // 0.10.0 has only the common tag
+			if key != "enabled" {
 				everyKey = append(everyKey, fmt.Sprintf("--set-json=%s.%s=%s", service, key, otherValues[key]))
 			}
 		}

@@ -29,12 +29,9 @@ func scriptedStreams(script string) *fakeRouter {
 		for step := range strings.FieldsSeq(steps) {
 			r := &routerv1.SubscribeResponse{}
 			switch step {
-			case "0.6.0", "new", "continued":
+			case "new", "continued":
 				subscribed := &routerv1.Subscribed{Router: "r", Continued: new(step == "continued")}
 				r.Kind = &routerv1.SubscribeResponse_Subscribed{Subscribed: subscribed}
-				if step == "0.6.0" {
-					token = nil
-				}
 			case "moving":
 				r.Kind = &routerv1.SubscribeResponse_Moving{Moving: &routerv1.Moving{}}
 			case "message":
@@ -81,7 +78,6 @@ func TestTailAcrossStreams(t *testing.T) {
 		"new UNAVAILABLE | new message":                            {listening + failed + "unavailable\n", 1},
 		"new UNAVAILABLE | INTERNAL | continued message":           {listening + failed + "unavailable\n", 1},
 		"new RESOURCE_EXHAUSTED | continued message":               {listening + failed + "resource_exhausted\n", 1},
-		"0.6.0 UNAVAILABLE | new message":                          {listening + failed + "unavailable\n", 1},
 		"UNAVAILABLE | new message":                                {failed + "unavailable\n", 1},
 		"silence | silence | new message":                          {listening, 0},
 		"new silence | new message":                                {listening + lost + listening, 0},

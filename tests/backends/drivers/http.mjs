@@ -48,12 +48,10 @@ async function publish(message) {
 
 async function subscribe() {
   const wanted = { topics: [{ pattern: "order:*" }], resume_token: "" };
-  // 0.6.0 rejects the token, and has no heartbeats. Its manual says to turn the read timeout off.
-  const old = process.argv[2] === "without-tokens";
   for (let failures = 0; ; failures++) {
     const router = current;
     try {
-      const response = await post(router, "/v1/subscribe", old ? { topics: wanted.topics } : wanted, old ? 0 : silence);
+      const response = await post(router, "/v1/subscribe", wanted, silence);
       for await (const line of createInterface({ input: response })) {
         const { result, error } = JSON.parse(line);
         if (error) throw error;

@@ -8,13 +8,10 @@ import json
 import os
 import sys
 import threading
-import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 from skein.handler.v1 import handler_pb2, handler_pb2_grpc
-from skein.router.v1 import router_pb2
 
 page = importlib.import_module("page")
 printing = threading.Lock()
@@ -37,22 +34,9 @@ def publish(name: str, size: str, topic: str) -> None:
         report("failed", name, describe(error))
 
 
-def subscribe_without_tokens(pattern: str) -> Iterator[router_pb2.Message | None]:
-    """The page of 0.6.0 has no loop for a prefix. This is its loop for a topic, without the cursor."""
-    request = router_pb2.SubscribeRequest(topics=[router_pb2.TopicSubscription(pattern=pattern)])
-    while True:
-        try:
-            for response in page.router.Subscribe(request):
-                yield response.message if response.HasField("message") else None
-        except grpc.RpcError as error:
-            if error.code().name not in ("UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "RESOURCE_EXHAUSTED"):
-                raise
-        time.sleep(0.5)
-
-
 def subscribe() -> None:
     try:
-        for message in getattr(page, "subscribe", subscribe_without_tokens)("order:*"):
+        for message in page.subscribe("order:*"):
             if message is None:
                 report("subscribed")
             else:

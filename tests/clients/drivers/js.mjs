@@ -43,7 +43,7 @@ const deviceStates = {
 
 /** App has the commands that are the same for both kinds of apps. */
 class App {
-  screens = SkeinClient ? reactive(new Map()) : new Map(); // channels work behind a Proxy since 0.5.0
+  screens = reactive(new Map()); // channels must work behind a Proxy
 
   stuck = new Map();
 
@@ -219,8 +219,7 @@ class PhoenixApp extends App {
 }
 
 const apps = new Map();
-const ofClient = SkeinClient ? ["app", "screens", "users", "status"] : []; // the package of 0.4.0 has only the functions
-print({ event: "ready", features: ["store", "presence", "longpoll", ...ofClient] });
+print({ event: "ready", features: ["store", "presence", "longpoll", "app", "screens", "users", "status"] });
 for await (const line of createInterface(process.stdin)) {
   const command = JSON.parse(line);
   if (command.do === "create") apps.set(command.client, command.shared ? new ClientApp(command) : new PhoenixApp(command));

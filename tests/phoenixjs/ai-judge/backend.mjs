@@ -21,7 +21,6 @@ http.Server.prototype.close = function () {
 
 // Files and signatures would take real time. The judge's edge accepts a user's name as a token.
 const noFiles = () => (...args) => args.at(-1)();
-const express = Object.assign(() => packages.express.default(), packages.express, { static: noFiles }); // for 0.13.0
 function SignJWT({ sub }) {
   return Object.assign(this, { setProtectedHeader: () => this, setExpirationTime: () => this, sign: async () => sub });
 }
@@ -59,7 +58,6 @@ export class Backend {
       "node:timers/promises": { setTimeout: pauseOf(this) },
       "jose": { SignJWT },
       "@hono/node-server/serve-static": { serveStatic: noFiles },
-      express,
     });
     return this;
   }

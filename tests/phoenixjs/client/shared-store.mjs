@@ -16,7 +16,7 @@ import { eventually } from "../lib/wait.mjs";
 const client = process.env.SKEIN_CLIENT ?? new URL("../../../clients/js/index.js", import.meta.url);
 const seed = Number(process.env.SKEIN_SEED ?? 1);
 const steps = Number(process.env.SKEIN_STEPS ?? 25);
-const users = process.env.SKEIN_CLIENT ? ["ada", "bob"] : ["ada", "bob", ""]; // 0.6.0 cannot expect a guest
+const users = ["ada", "bob", ""];
 
 /** TabsApp serves an empty page, and plays the backend. The device has the session of user. */
 export class TabsApp {

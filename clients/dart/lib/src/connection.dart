@@ -276,7 +276,7 @@ final class Connection {
     return true;
   }
 
-  // A released app reads the status of each attempt, so repetitions have it too.
+  // An app reads the status of each attempt, so repetitions have it too.
   void _refuse(String reason, {int? status}) {
     // A new token may be all that is needed.
     final isNews = reason != refusal && !_isTokenReused;

@@ -204,7 +204,7 @@ func (p *prober) run(ctx context.Context, pr *probe) {
 		}
 
 		switch {
-		case err == nil, status.Code(err) == codes.Unimplemented:
+		case err == nil:
 			rejections.Failures = 0
 			pause = wait.Jitter(aliasInterval, 0.2, 0)
 		case vacant(err):

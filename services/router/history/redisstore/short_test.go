@@ -76,6 +76,20 @@ func dump(t *rapid.T, client rueidis.Client, root, epoch string, publishes []*me
 	return strings.ReplaceAll(text, epoch, "EPOCH")
 }
 
+func drawPublish(t *rapid.T) *meshv1.Publish {
+	p := &meshv1.Publish{
+		Broadcast: &meshv1.Broadcast{Payload: make([]byte, rapid.IntRange(0, 600).Draw(t, "bytes"))},
+		Key:       []byte(rapid.SampledFrom([]string{"", "", "a", "b", "c", "\x00 \xff"}).Draw(t, "key")),
+	}
+	if len(p.GetKey()) > 0 {
+		p.Content = []byte(rapid.SampledFrom([]string{"", "x", "\x00y"}).Draw(t, "content"))
+	}
+	if rapid.Bool().Draw(t, "of another site") {
+		p.Site, p.SiteOrder = "eu", rapid.Uint64Range(0, 5).Draw(t, "order")
+	}
+	return p
+}
+
 // drawUsualPublish returns mostly publishes that short.lua can append.
 func drawUsualPublish(t *rapid.T, unique *int) *meshv1.Publish {
 	p := &meshv1.Publish{Broadcast: &meshv1.Broadcast{Payload: make([]byte, rapid.IntRange(0, 500).Draw(t, "bytes"))}}

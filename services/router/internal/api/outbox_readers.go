@@ -56,13 +56,6 @@ type outboxReaders struct {
 	functionUsed bool
 }
 
-// ServeOutboxReaders is [RegisterOutboxReaders], but returns only the source of the findings.
-func ServeOutboxReaders(
-	server grpc.ServiceRegistrar, membership cluster.Membership, fleet string, bridged bool,
-) (findings func() []*adminv1.Finding) {
-	return RegisterOutboxReaders(server, membership, fleet, bridged).Findings
-}
-
 // RegisterOutboxReaders registers the service for the readers of outbox tables. bridged is set if a bridge connects
 // this site to the others of the named fleet.
 func RegisterOutboxReaders(

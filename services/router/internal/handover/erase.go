@@ -19,7 +19,7 @@ import (
 var errErased = status.Error(codes.Aborted, "a history was cleared before its messages were sent: subscribe again")
 
 // ErasureNotice returns the response that takes the place of a topic's erased messages up to a cursor. resumes says
-// whether the request has a cursor for the topic. Otherwise Resumed is not safe: released clients add its topic to
+// whether the request has a cursor for the topic. Otherwise Resumed is not safe: clients add its topic to
 // their next request, which then does not match their token. See confirm.go for when a stream may pass on a notice.
 func ErasureNotice(topic, cursor string, resumes bool) *routerv1.SubscribeResponse {
 	if resumes {

@@ -103,7 +103,7 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
 
     /** Returns whether the app may see a message of [author]. */
     fun mayShow(author: Login): Boolean {
-        // As in 0.4.0, an app can read a store without connecting, but only one on which nobody has logged in.
+        // An app can read a store without connecting, but only one on which nobody has logged in.
         val isUnclaimed = storage != null && storage.lastUser == null && state.value == ConnectionState.Closed
         return !users.hasEnded && (users.seemsSame(author) || (isUnclaimed && !sharesChannels))
     }
