@@ -27,8 +27,8 @@
 // These allow for what 0.14.0 lacks:
 //
 //   - The router's History cuts a page, because such an owner ignores the limit.
-//   - skein rollout accepts a canary without a verdict, and edges without a reason for waiting. It and the dashboard say
-//     when presence cannot compare the groups or describe the rollout.
+//   - skein rollout accepts a canary without a verdict, and edges without a reason for waiting. It and the dashboard
+//     say when presence cannot compare the groups or describe the rollout.
 //   - skein confirm-off names the routers that do not know the command.
 //
 // Hello.histories and CloseChannelsResponse.prefix look like such flags, but stay: the first has the rules of a router,
