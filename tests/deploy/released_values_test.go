@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -58,7 +59,8 @@ router:
 	for _, service := range []string{"edge", "router", "presence", "outbox", "haproxy"} {
 		for _, key := range keysOfService(t, service) {
 			if key != "enabled" {
-				everyKey = append(everyKey, fmt.Sprintf("--set-json=%s.%s=%s", service, key, otherValues[key]))
+				value := cmp.Or(otherValues[service+"."+key], otherValues[key])
+				everyKey = append(everyKey, fmt.Sprintf("--set-json=%s.%s=%s", service, key, value))
 			}
 		}
 	}
