@@ -6,7 +6,7 @@ import { Duplex } from "node:stream";
 import { format } from "node:util";
 import { clock, pauseOf, timersOf } from "./clock.mjs";
 import { currentRequest } from "./database.mjs";
-import { packages, runServer } from "./programs.mjs";
+import { runServer } from "./programs.mjs";
 
 let starting;
 
