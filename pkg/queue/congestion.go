@@ -21,8 +21,8 @@ const (
 // Congestion watches one queue. All methods may be called concurrently.
 //
 // The queue is congested if it has been longer than its window in at least two measurements and still is, or if it is
-// three quarters full. It then admits only quiet topics, and of those about one window of bytes per second. A
-// consumer that has stopped altogether causes no rejections here.
+// three quarters full. It then admits only quiet topics, and of those up to one and a half windows of bytes per
+// second. A consumer that has stopped altogether causes no rejections here.
 type Congestion struct {
 	Limit int // of the queue, in bytes
 
