@@ -56,6 +56,7 @@ type join struct {
 	stage      stage
 	arrived    time.Duration // since Settings.Start
 	kickMark   uint64        // of [Kicks], from the start of the join
+	kickUser   string        // whose kicks since that mark have reached the join
 	deadline   time.Time     // of the stage; zero for none
 
 	// These are embedded to save allocations; see [Effect].
@@ -223,13 +224,15 @@ func (j *join) authorize(s *step) bool {
 // updateUser is called when the user may have changed. It applies the kicks that the new user has had meanwhile.
 func (j *join) updateUser(s *step, before string) {
 	user := s.userOf(j.channel)
-	if user == before {
-		return
-	}
-
-	if j.subscribed {
+	if user != before && j.subscribed {
 		s.do(Identify{j.channel, user})
 	}
+
+	// This is not always the user before, because the socket's token can be renewed on another channel.
+	if user == j.kickUser {
+		return
+	}
+	j.kickUser = user
 
 	kicks, complete := s.Kicks.Since(j.kickMark, user)
 	if !complete { // a forgotten kick could let a banned user in, so the client has to join again

@@ -51,7 +51,7 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 	s.changeReach()
 	c := newChannel(s, ns, r, m)
 	j := &join{JoinRequest: r, channel: c, ref: m.Ref, topic: m.Topic, arrived: waited.arrived}
-	j.kickMark = s.Kicks.Mark()
+	j.kickMark, j.kickUser = s.Kicks.Mark(), s.userOf(c)
 	c.work = &j.work
 	c.work.join = j
 	if c.extra != nil {

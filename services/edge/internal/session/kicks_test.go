@@ -64,6 +64,32 @@ func TestJoinAppliesOnlyTheKicksOfItsUserSinceItsStart(t *testing.T) {
 	}
 }
 
+func TestRenewalOnAnotherChannelHidesNoKickFromAJoin(t *testing.T) {
+	b := &backend{}
+	m := newMeshOf(t, session.DefaultLimits(), session.Deps{Backend: b, Tokens: tokens{}},
+		namespace.Namespace{Topics: "open:*", Join: namespace.JoinOpen, Sender: "from"},
+		namespace.Namespace{Topics: "room:*", Join: namespace.JoinHandler, Handler: "app"})
+	a := m.client(1)
+	for _, frame := range []string{`["1","1","open:1","phx_join",{}]`, `["2","2","room:1","phx_join",{"token":"{}"}]`} {
+		a.text(frame)
+		a.pump()
+		m.confirm()
+	}
+	join, _ := b.next()
+
+	m.disconnect("ada", "room:1")
+	a.text(`["1","3","open:1","skein:token",{"token":"{'sub':'ada'}"}]`)
+	a.pump()
+	if !a.session.Has("ada", "open:1") {
+		t.Fatalf("the renewal has not named the user: %q", a.texts())
+	}
+
+	join.join(protocol.JoinResponse{User: "ada"}, nil)
+	if a.session.Has("ada", "room:1") {
+		t.Errorf("the client has escaped the kick: %q", a.texts())
+	}
+}
+
 // interruptedConn calls a function whenever the session reads its id, which it does in the middle of its steps.
 type interruptedConn struct {
 	bare
