@@ -148,7 +148,8 @@ func disconnectClosedSession(t *testing.T, sessions func(*mountServer) *session.
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // the session continues, and its join waits for a router
-	if err := sessions(e.clients.mounts[0]).Request(ctx, 7, protocol.Hello{}, message("phx_join"), message("say")); err == nil {
+	admitted := func() (string, bool) { return "", false }
+	if err := sessions(e.clients.mounts[0]).Request(ctx, 7, protocol.Hello{}, admitted, message("phx_join"), message("say")); err == nil {
 		t.Fatal("the request was handled without a router")
 	}
 	if n := len(e.finishing()); n != 1 {

@@ -80,9 +80,21 @@ func (s *Session) finished() {
 // Request handles the messages of a client without a connection. They must be for one topic, and
 // begin with a join. It returns when they are handled, or with the first failure: an error of
 // package channel or grant, or the reason of a rejection.
-func (s *Shared) Request(ctx context.Context, id uint64, client protocol.Hello, messages ...phx.Message) error {
+//
+// disconnected reports a disconnect of the client since its admission. It is called once a later one finds the session.
+func (s *Shared) Request(
+	ctx context.Context, id uint64, client protocol.Hello, disconnected func() (reason string, applies bool),
+	messages ...phx.Message,
+) error {
 	r := &request{id: id, result: make(chan error, 1)}
-	New(r, s, client).finish(protocol.Request{Messages: messages})
+	session := New(r, s, client)
+	if reason, applies := disconnected(); applies {
+		r.Close(wsframe.CodeGoingAway, reason)
+		session.finish(protocol.Closed{})
+	} else {
+		session.finish(protocol.Request{Messages: messages})
+	}
+
 	select {
 	case err := <-r.result:
 		return err

@@ -124,6 +124,8 @@ func TestClosedSocketsShareLimitedMemory(t *testing.T) {
 	}
 }
 
+func stillAdmitted() (string, bool) { return "", false }
+
 func TestRequestReturnsTheFirstFailure(t *testing.T) {
 	for event, want := range map[string]error{"echo": nil, "exit_shutdown": nil, "crash": channel.ErrCrashed, "slow": channel.ErrTimeout} {
 		testkit.Bubble(t, func(t *testing.T) {
@@ -134,7 +136,7 @@ func TestRequestReturnsTheFirstFailure(t *testing.T) {
 				messages = append(messages, phx.Message{JoinRef: `"1"`, Ref: `"1"`, Topic: `"t"`, Event: phx.Text(e), Payload: []byte("{}"), Object: true})
 			}
 			time.AfterFunc(time.Second, func() { b.refs() })
-			err := m.shared.Request(t.Context(), 1, protocol.Hello{}, messages...)
+			err := m.shared.Request(t.Context(), 1, protocol.Hello{}, stillAdmitted, messages...)
 			if _, subscribed := m.nextWant(); !errors.Is(err, want) || subscribed {
 				t.Errorf("%s: got %v, want %v; subscribed: %v", event, err, want, subscribed)
 			}
@@ -143,15 +145,32 @@ func TestRequestReturnsTheFirstFailure(t *testing.T) {
 }
 
 func TestDisconnectEndsARequest(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		m, b := handled(t, session.DefaultLimits())
-		join := phx.Message{JoinRef: `"1"`, Ref: `"1"`, Topic: `"room:lobby"`, Event: phx.Text(channel.EventJoin), Payload: []byte("{}"), Object: true}
-		push := join
-		push.Event = `"echo"`
-		time.AfterFunc(time.Second, func() { m.shared.Finishing()[0].Disconnect("ada", "", "banned") })
-		err := m.shared.Request(t.Context(), 1, protocol.Hello{User: "ada"}, join, push)
-		if pushes := b.refs(); fmt.Sprint(err) != "banned" || len(pushes) > 0 {
-			t.Errorf("got %v after the pushes %v", err, pushes)
-		}
-	})
+	for name, check := range map[string]func(m *mesh) (string, bool){
+		"before the session": func(*mesh) (string, bool) { return "banned", true },
+		"after the check": func(m *mesh) (string, bool) {
+			for _, s := range m.shared.Directory.OfUser("ada") {
+				s.Disconnect("ada", "", "banned")
+			}
+			return "", false
+		},
+		"during the join": func(m *mesh) (string, bool) {
+			time.AfterFunc(time.Second, func() { m.shared.Finishing()[0].Disconnect("ada", "", "banned") })
+			return "", false
+		},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			m, b := handled(t, session.DefaultLimits())
+			join := phx.Message{JoinRef: `"1"`, Ref: `"1"`, Topic: `"room:lobby"`, Event: phx.Text(channel.EventJoin), Payload: []byte("{}"), Object: true}
+			push := join
+			push.Event = `"echo"`
+			disconnected := func() (string, bool) { return check(m) }
+			err := m.shared.Request(t.Context(), 1, protocol.Hello{User: "ada"}, disconnected, join, push)
+			time.Sleep(time.Minute) // virtual time
+
+			pushes, left := b.refs(), m.shared.Directory.OfUser("ada")
+			if fmt.Sprint(err) != "banned" || len(pushes) > 0 || len(left) > 0 {
+				t.Errorf("%s: got %v after the pushes %v, and %d sessions remain", name, err, pushes, len(left))
+			}
+		})
+	}
 }

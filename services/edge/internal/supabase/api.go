@@ -137,12 +137,10 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	r.Body = body
 	messages, failed := read(r, b.MaxBytes, b.Sessions.CurrentNamespaces())
 
+	disconnected := func() (string, bool) { return b.Disconnects.Since(mark, client, hello.Connection) }
 	for i, m := range messages {
-		if reason, applies := b.Disconnects.Since(mark, client, hello.Connection); applies {
-			return &failure{status: http.StatusForbidden, Message: cmp.Or(reason, "disconnected"), Published: i}
-		}
 		requests := m.messages(strconv.Itoa(i+1), token)
-		if err := b.Sessions.Request(ctx, hello.Connection, client, requests...); err != nil {
+		if err := b.Sessions.Request(ctx, hello.Connection, client, disconnected, requests...); err != nil {
 			return &failure{status: b.statusOf(err), retryAfter: queue.RetryAfter(err), Message: protocol.Reason(err), Published: i}
 		}
 	}
