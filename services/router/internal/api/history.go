@@ -24,6 +24,7 @@ const (
 	maxKey          = 255 // bytes of an idempotency key
 	defaultPageSize = 100
 	maxPageSize     = 1000
+	maxPageBytes    = 1 << 20
 )
 
 // cursorOf returns the text for backends; empty without a position.
@@ -73,6 +74,7 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 	}
 
 	entries := page.entries[:min(len(page.entries), int(size))] // an owner before 0.15.0 ignores the limit
+	entries = withinPageBytes(entries)
 	resp.Messages = make([]*routerv1.Message, len(entries))
 	for i, e := range entries {
 		resp.Messages[i] = message(e.Message)
@@ -80,6 +82,19 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 		resp.More = e.At != page.head
 	}
 	return resp, nil
+}
+
+// withinPageBytes returns the first entries that fit into a page, and at least one. A store adds the entry that crosses
+// its limit, with which a page could exceed what a gRPC client accepts, although each message fits.
+func withinPageBytes(entries []entry) []entry {
+	bytes := 0
+	for i, e := range entries {
+		bytes += e.Bytes
+		if i > 0 && bytes > maxPageBytes {
+			return entries[:i]
+		}
+	}
+	return entries
 }
 
 // page is a part of a history.

@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,5 +50,29 @@ func TestHistoryTakesOnlyItsPage(t *testing.T) {
 		if !rightFlags || len(resp.GetMessages()) != want || log.taken != want {
 			t.Errorf("after %d: took %d messages for %v, want %d", offset, log.taken, resp, want)
 		}
+	}
+}
+
+func TestLargeMessageHasAPageOfItsOwn(t *testing.T) {
+	now := time.Now()
+	log := &countedLog{Log: history.NewLog(namespace.History{Size: 10, TTL: time.Hour, Bytes: 8 << 20}, now)}
+	for _, kib := range []int{400, 500, 3500, 1} {
+		payload := `"` + strings.Repeat("x", kib<<10) + `"`
+		log.Append(&meshv1.Broadcast{Topic: "t", Event: "e", Payload: []byte(payload)}, "", now)
+	}
+	s := &Server{histories: log}
+
+	var pages []int
+	resp := &routerv1.HistoryResponse{Cursor: channel.Position{Epoch: log.Last().Epoch}.String(), More: true}
+	for resp.GetMore() {
+		var err error
+		resp, err = s.History(t.Context(), &routerv1.HistoryRequest{Topic: "t", Since: resp.GetCursor()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, len(resp.GetMessages()))
+	}
+	if !slices.Equal(pages, []int{2, 1, 1}) {
+		t.Errorf("the pages have %v messages, want 2, 1 and 1", pages)
 	}
 }
