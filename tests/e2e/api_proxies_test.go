@@ -55,7 +55,7 @@ func TestTheAPIWorksBehindProxiesWithTheirDefaults(t *testing.T) {
 	a := process.Addresses(t, 5)
 	key, hash := apikey.Make()
 	process.New(t, "skein", process.Built(t, "skein"), a[0], "serve", "--admin", a[0], "--listen", a[1],
-		"--grpc", a[2], "--http", a[3], "--presence-grpc", a[4],
+		"--grpc", a[2], "--http", a[3], "--presence-grpc", a[4], "--dashboard=",
 		"--namespaces", `[{topics: "room:*", join: open, push: relay, presence: {key: params.user}}]`,
 		"--api-keys", fmt.Sprintf("[{name: test, sha256: %q, scopes: [admin]}]", hash)).Start(t)
 	for name, p := range plainProxies {
