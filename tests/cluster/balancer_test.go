@@ -101,6 +101,15 @@ func (b *balancer) agentCheck(ctx context.Context, e *edgeNode) []string {
 	return strings.Fields(line)
 }
 
+// startRound forgets earlier connections. Otherwise an edge that was next in line gets one more, whatever its weight.
+func (b *balancer) startRound() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, s := range b.servers {
+		s.credit = 0
+	}
+}
+
 // pick selects an edge for a new connection. It returns "" if there is none.
 func (b *balancer) pick() string {
 	b.mu.Lock()
