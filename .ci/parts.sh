@@ -210,8 +210,9 @@ part_fleet() {
   quietly .ci/tool jaeger --path # compiling would starve the processes of the tests
   quietly .ci/baselines
 
+  # More than six fleets at once pause each other on two cores, which their members take for failures.
   suite -parallel 3 ./tests/chaos -seed 1 &
-  suite -p 2 -parallel 3 ./tests/{balancer,observability,compat}
+  suite -p 1 -parallel 3 ./tests/{balancer,observability,compat}
   wait $!
   suite -parallel 3 ./tests/internal/handlers
 }
