@@ -19,6 +19,7 @@ type balancer struct {
 
 	mu      sync.Mutex // guards the fields below
 	servers map[string]*server
+	forgets bool
 }
 
 // server is the state of one edge in the load balancer.
@@ -72,6 +73,7 @@ func (b *balancer) poll(ctx context.Context, e *edgeNode) {
 		b.servers[e.clients] = s
 	}
 	s.up = words != nil
+	before := s.weight
 	for _, word := range words {
 		switch percent, isWeight := strings.CutSuffix(word, "%"); {
 		case word == "drain":
@@ -80,6 +82,12 @@ func (b *balancer) poll(ctx context.Context, e *edgeNode) {
 			s.drain = false
 		case isWeight:
 			s.weight, _ = strconv.ParseFloat(percent, 64)
+		}
+	}
+
+	if b.forgets && s.weight != before {
+		for _, other := range b.servers {
+			other.credit = 0
 		}
 	}
 }
@@ -101,13 +109,12 @@ func (b *balancer) agentCheck(ctx context.Context, e *edgeNode) []string {
 	return strings.Fields(line)
 }
 
-// startRound forgets earlier connections. Otherwise an edge that was next in line gets one more, whatever its weight.
-func (b *balancer) startRound() {
+// forgetOnChanges lets each new weight start a new round. Otherwise an edge that was next in line gets one more
+// connection, whatever its weight.
+func (b *balancer) forgetOnChanges() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, s := range b.servers {
-		s.credit = 0
-	}
+	b.forgets = true
 }
 
 // pick selects an edge for a new connection. It returns "" if there is none.

@@ -121,7 +121,7 @@ func TestCanaryKeepsItsShareAcrossEdgesAndPlanners(t *testing.T) {
 		o.add("green", "")
 		o.wait(11)
 
-		o.visitors.balancer.startRound() // seven edges have much credit between them
+		o.visitors.balancer.forgetOnChanges() // seven edges have much credit between them
 		o.finishes(o.begin(toGreen+" --canary 10%", "green", nil), true, "10% (3 clients)")
 		o.wantOn("green", 3, 3)
 		if out, _ := o.skein("rollout", "status"); !strings.Contains(out, "canary of 10% (3 clients)") {
