@@ -210,7 +210,7 @@ part_fleet() {
   quietly .ci/tool jaeger --path # compiling would starve the processes of the tests
   quietly .ci/baselines
 
-  # More than six fleets at once pause each other on two cores, which their members take for failures.
+  # Six fleets run at once. On two cores, nine can pause each other, which their members take for failures.
   suite -parallel 3 ./tests/chaos -seed 1 &
   suite -p 1 -parallel 3 ./tests/{balancer,observability,compat}
   wait $!

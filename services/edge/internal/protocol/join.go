@@ -228,7 +228,7 @@ func (j *join) updateUser(s *step, before string) {
 		s.do(Identify{j.channel, user})
 	}
 
-	// This is not always the user before, because the socket's token can be renewed on another channel.
+	// A renewal on another channel can have named the user already, without a look at the kicks.
 	if user == j.kickUser {
 		return
 	}

@@ -81,7 +81,8 @@ func (s *Session) finished() {
 // begin with a join. It returns when they are handled, or with the first failure: an error of
 // package channel or grant, or the reason of a rejection.
 //
-// disconnected reports a disconnect of the client since its admission. It is called once a later one finds the session.
+// disconnected reports a disconnect of the client since its admission. Request calls it after it has listed the
+// session, so each disconnect either precedes that call, or finds the session.
 func (s *Shared) Request(
 	ctx context.Context, id uint64, client protocol.Hello, disconnected func() (reason string, applies bool),
 	messages ...phx.Message,
