@@ -8,6 +8,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/services/router/history"
 )
 
 // Histories reads histories at the routers that own their topics.
@@ -24,7 +25,6 @@ const (
 	maxKey          = 255 // bytes of an idempotency key
 	defaultPageSize = 100
 	maxPageSize     = 1000
-	maxPageBytes    = 1 << 20
 )
 
 // cursorOf returns the text for backends; empty without a position.
@@ -74,7 +74,10 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 	}
 
 	entries := page.entries[:min(len(page.entries), int(size))] // an owner before 0.15.0 ignores the limit
-	entries = withinPageBytes(entries)
+	if since.Epoch != 0 {                                       // a store itself ends the latest messages before its limit, and omits the oldest
+		entries = withinPageBytes(entries)
+	}
+
 	resp.Messages = make([]*routerv1.Message, len(entries))
 	for i, e := range entries {
 		resp.Messages[i] = message(e.Message)
@@ -90,7 +93,7 @@ func withinPageBytes(entries []entry) []entry {
 	bytes := 0
 	for i, e := range entries {
 		bytes += e.Bytes
-		if i > 0 && bytes > maxPageBytes {
+		if i > 0 && bytes > history.MaxRead {
 			return entries[:i]
 		}
 	}

@@ -76,3 +76,33 @@ func TestLargeMessageHasAPageOfItsOwn(t *testing.T) {
 		t.Errorf("the pages have %v messages, want 2, 1 and 1", pages)
 	}
 }
+
+// fixedPage responds to every read with one page.
+type fixedPage struct {
+	*countedLog
+
+	page *meshv1.ReadHistoryResponse
+}
+
+func (f fixedPage) Read(context.Context, *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
+	return f.page, nil
+}
+
+// Redis stores no topic with a message, so its page of the latest ones exceeds 1 MiB if the topic is long.
+func TestLatestPageEndsWithTheNewestMessage(t *testing.T) {
+	topic, payload := strings.Repeat("t", 1000), []byte(`"`+strings.Repeat("x", 998)+`"`)
+	page := &meshv1.ReadHistoryResponse{Epoch: 1, Offset: 600}
+	for i := range page.GetOffset() {
+		b := &meshv1.Broadcast{Topic: topic, Event: "e", Payload: payload, Epoch: 1, Offset: i + 1}
+		page.Messages = append(page.Messages, b)
+	}
+	s := &Server{histories: fixedPage{page: page}}
+
+	resp, err := s.History(t.Context(), &routerv1.HistoryRequest{Topic: topic, PageSize: 1000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(resp.GetMessages()) != 600 || resp.GetMore() {
+		t.Errorf("got %d messages, want 600; more: %v", len(resp.GetMessages()), resp.GetMore())
+	}
+}
