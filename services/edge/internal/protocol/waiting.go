@@ -121,10 +121,12 @@ func (Malformed) apply(s *step) {
 
 // apply treats the request like a socket that has closed right after its messages, which are then still handled.
 func (e Request) apply(s *step) {
-	topic, _ := e.Messages[0].Topic.Text()
-	c := s.addPlaceholder(topic)
-	for _, m := range e.Messages {
-		s.enqueue(c, s.arrival(m))
+	if !s.banned {
+		topic, _ := e.Messages[0].Topic.Text()
+		c := s.addPlaceholder(topic)
+		for _, m := range e.Messages {
+			s.enqueue(c, s.arrival(m))
+		}
 	}
 	Closed{}.apply(s)
 }

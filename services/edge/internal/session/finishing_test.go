@@ -167,6 +167,9 @@ func TestDisconnectEndsARequest(t *testing.T) {
 			err := m.shared.Request(t.Context(), 1, protocol.Hello{User: "ada"}, disconnected, join, push)
 			time.Sleep(time.Minute) // virtual time
 
+			if joinCalled := len(b.asked) > 0; joinCalled != (name == "during the join") {
+				t.Errorf("%s: the handler got %d calls", name, len(b.asked))
+			}
 			pushes, left := b.refs(), m.shared.Directory.OfUser("ada")
 			if fmt.Sprint(err) != "banned" || len(pushes) > 0 || len(left) > 0 {
 				t.Errorf("%s: got %v after the pushes %v, and %d sessions remain", name, err, pushes, len(left))
