@@ -13,6 +13,7 @@ await run("skein", ["keys", "token", "--out", key]);
 const open = { join: "open", push: "relay" };
 const fleet = new Fleet({
   dashboard: true,
+  edge: ["--drain-delay", "1h"], // A drain of a few clients could otherwise end between two samples of the overview.
   config: JSON.stringify({
     connect: "open", token_keys: key, high_cpu: 0, high_memory: 0, min_moves: 1000,
     events_grace: "7s", // has no effect, so the fleet has a notice
@@ -135,7 +136,7 @@ test("the preview of a publish rejects what the action would", async () => {
   }
 });
 
-test("a notice is a sentence that hides no drain, and a drained edge offers only its undo", async () => {
+test("a notice is a sentence that hides no drain, and a draining edge offers only its undo", async () => {
   const page = await visit();
   await page.locator("h1", { hasText: /^The settings of events-\S+ need attention$/ }).waitFor();
   await Promise.all(range(20).map(() => connect().connected()));
