@@ -34,6 +34,11 @@ func startDeployment(t *testing.T) *deployment {
 	d.fleet = plan{routerFlags: rules, edgeFlags: slices.Concat(rules, []string{"--group", "blue"})}.start(t)
 	d.startEdges(t, 3)
 	d.listen = behindEDS(t, d.fleet).listen
+
+	// If green started before this, an abort would have no group to go back to.
+	process.Eventually(t, timeout, "blue is chosen", func() bool {
+		return d.status(t).GetOverrides().GetChoice().GetChosen() == "blue"
+	})
 	return d
 }
 
