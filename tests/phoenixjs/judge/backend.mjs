@@ -115,6 +115,18 @@ export class Backend {
     await this.#app.stop("SIGKILL");
   }
 
+  /**
+   * crashApp sends a request that ends the process. The others finish first, or they could lose their publishes too,
+   * and the judge would expect messages that Skein has never received.
+   * @type {(request: {method: string, url: string, headers: object}, body: string) => Promise<void>}
+   */
+  async crashApp(request, body) {
+    this.isAppUp = false;
+    await Promise.all(this.#requests);
+    await forward(this.#appAddress, request, body);
+    await this.#app.stop("SIGKILL");
+  }
+
   async startSkein() {
     await this.#skein.start();
     this.isSkeinUp = true;

@@ -38,6 +38,11 @@ def judge_command():
     return {"status": app.test_cli_runner().invoke(args=request.json).exit_code}
 `;
 
+/** @type {(route: string) => {method: string, url: string, headers: object}} */
+const requestOf = (route) => ({
+  method: "POST", url: `/judge/${route}`, headers: { "content-type": "application/json" },
+});
+
 export class Guide {
   /** the members that write, as often as they are to be chosen */
   writes = ["send", "send", "notify", "edit", "edit", "delete"];
@@ -144,8 +149,7 @@ export class Guide {
   async crashIn(world, route, input) {
     if (!world.backend.isAppUp) return;
     world.unannounced("the app crashes between a commit and its publish");
-    await this.call(world, route, input);
-    await world.backend.stopApp();
+    await world.backend.crashApp(requestOf(route), JSON.stringify(input));
     await world.backend.startApp();
   }
 
@@ -181,8 +185,7 @@ export class Guide {
 
   /** @type {(world: World, route: string, input?: unknown) => Promise<any>} resolves to null if the call fails */
   async call({ backend }, route, input = []) {
-    const request = { method: "POST", url: `/judge/${route}`, headers: { "content-type": "application/json" } };
-    const { status, body } = await backend.callApp(request, JSON.stringify(input));
+    const { status, body } = await backend.callApp(requestOf(route), JSON.stringify(input));
     return status === 200 ? JSON.parse(body) : null;
   }
 }
