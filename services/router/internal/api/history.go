@@ -74,7 +74,9 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 	}
 
 	entries := page.entries[:min(len(page.entries), int(size))] // an owner before 0.15.0 ignores the limit
-	if since.Epoch != 0 {                                       // a store itself ends the latest messages before its limit, and omits the oldest
+
+	// A store itself limits the latest messages, and omits the oldest ones.
+	if since.Epoch != 0 {
 		entries = withinPageBytes(entries)
 	}
 
