@@ -8,8 +8,8 @@ root=$PWD
 # The number of the next release.
 version=$(<pkg/version/VERSION)
 
-# The commit of the last release, 0.14.0. All comparisons use it.
-last_release=e95c29ce
+# The commit of the last release, 0.15.0. All comparisons use it.
+last_release=ff9cc6e1
 
 # All Go packages. The pattern ./... omits folders whose name begins with a dot.
 go_packages=(./... ./.ci/generate/...)

@@ -8,7 +8,7 @@ plugins {
 }
 
 group = "io.github.skeinmesh"
-version = "0.15.0"
+version = "0.16.0"
 
 repositories {
     mavenCentral()

@@ -118,7 +118,7 @@ spec:
           name: skein-settings
       containers:
         - name: edge
-          image: skein-edge:0.15.0
+          image: skein-edge:0.16.0
           ports:
             - {name: clients, containerPort: 4000}
             - {name: admin, containerPort: 4001}

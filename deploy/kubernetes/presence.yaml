@@ -152,7 +152,7 @@ spec:
           name: skein-settings
       containers:
         - name: presence
-          image: skein-presence:0.15.0
+          image: skein-presence:0.16.0
           ports:
             - {name: grpc, containerPort: 6000}
             - {name: admin, containerPort: 6001}

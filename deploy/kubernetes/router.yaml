@@ -118,7 +118,7 @@ spec:
           name: skein-settings
       containers:
         - name: router
-          image: skein-router:0.15.0
+          image: skein-router:0.16.0
           ports:
             - {name: grpc, containerPort: 5000}
             - {name: admin, containerPort: 5001}

@@ -12,7 +12,7 @@ const (
 	// lastOf0 is the minor number of the newest release of 0.x that this build knows. A release cannot know whether 1.0
 	// will follow it, so it accepts that, and 1.0 rejects all but its true predecessor. A test compares the number with
 	// the changelog.
-	lastOf0 = 15
+	lastOf0 = 16
 )
 
 // Compatible returns an error if processes with these versions must not run in the same fleet.

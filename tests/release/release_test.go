@@ -112,7 +112,7 @@ func (r *rehearsal) reproducible(t *testing.T) {
 
 func (r *rehearsal) earlier(t *testing.T) {
 	origin := t.TempDir()
-	r.run(t, r.clone, `git clone -q --bare . "$1"; git remote set-url origin "$1"`+"\n"+manual(t, "git tag v0.14.0"), origin)
+	r.run(t, r.clone, `git clone -q --bare . "$1"; git remote set-url origin "$1"`+"\n"+manual(t, "git tag v0.15.0"), origin)
 
 	changelog := read(t, r.clone, "CHANGELOG.md")
 	headings := regexp.MustCompile(`(?m)^## (\S+) \(.*, commit (\w+)\)$`).FindAllStringSubmatch(changelog, -1)

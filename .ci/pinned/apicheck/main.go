@@ -33,11 +33,7 @@ var promised = []string{
 
 // accepted lists the breaks since the last release. Each needs its upgrade step in the changelog. Empty the list when
 // the next release begins.
-var accepted = []string{
-	"proto/gen/skein/router/v1: NewRouterServiceClearHistoryClient: removed",
-	"proto/gen/skein/router/v1: RouterServiceClearHistoryClient: removed",
-	"proto/gen/skein/router/v1: RouterServiceClient.ClearHistory: added",
-}
+var accepted = []string{}
 
 func main() {
 	list := flag.String("list", "", "folder for the lists of reachable names")
