@@ -19,19 +19,30 @@ import (
 type phase uint8
 
 const (
-	joining  phase = iota // the join is in progress
-	joined                // the client receives broadcasts and replies
-	detached              // it receives nothing, but its messages are still handled
-	ended                 // its messages are refused
+	joining    phase = iota // the join is in progress
+	joined                  // the client receives broadcasts, and its messages are handled
+	warned                  // the same, but the client has been asked to join again; see warning.go
+	standingIn              // the join has failed: the client receives by the right of a warned channel, but cannot push
+	detached                // it receives only replies, and its waiting messages are still handled
+	ended                   // its messages are refused
 )
+
+// receives reports whether the client receives the broadcasts of the topic.
+func (p phase) receives() bool { return p == joined || p == warned || p == standingIn }
+
+// takesPushes reports whether the channel accepts further pushes.
+func (p phase) takesPushes() bool { return p == joined || p == warned }
+
+// awaitsJoin reports whether the channel only lasts until its client joins again.
+func (p phase) awaitsJoin() bool { return p == warned || p == standingIn }
 
 // Channel is one join of one topic on one socket. A second join of the topic creates a new Channel.
 //
 // A channel passes through the values of [phase]. While it is joining, work.join is set. Once it has ended, it stays
 // in its [Client] until it is no longer busy and its queue is empty, or until a join takes the queue over.
 //
-// Only the steps of its client change a channel. Its exported methods read only the static fields, so any goroutine
-// may call them.
+// Only the steps of its client change a channel. Apart from [Channel.Event], its exported methods read only the static
+// fields, so any goroutine may call them.
 type Channel struct {
 	Host any // belongs to the executor of the effects
 
@@ -66,7 +77,7 @@ type traits uint8
 const (
 	anonymous traits = 1 << iota // the join_ref was null
 	private                      // see [Options]
-	rejoined                     // the client has recently left the topic; see rejoin.go
+	rejoined                     // the client may hold presence diffs of an earlier channel; see rejoin.go
 )
 
 // extra is the state that plain channels do not need. It is separate to keep them small. A channel always has it if
@@ -105,16 +116,17 @@ func (c *Channel) private() bool { return c.traits&private != 0 }
 // Version returns the serializer of the channel.
 func (c *Channel) Version() phx.Version { return c.version }
 
-// Event encodes an event for this channel alone.
+// Event encodes an event in the response of a handler. Only a step may call it.
 func (c *Channel) Event(name string, p Payload) (wsframe.Frame, error) {
 	return c.version.Push(phx.Push{
-		JoinRef: c.ref, Topic: phx.Text(c.Name()), Event: name, Payload: p.Data, Binary: p.Binary,
+		JoinRef: c.replyRef(), Topic: phx.Text(c.Name()), Event: name, Payload: p.Data, Binary: p.Binary,
 	})
 }
 
-// Notice is [Channel.Event] for JSON text, which every serializer can encode.
+// Notice encodes an event of the edge for this channel alone. The payload is JSON text, which every serializer can
+// encode.
 func (c *Channel) Notice(name string, payload []byte) wsframe.Frame {
-	f, _ := c.Event(name, Payload{Data: payload})
+	f, _ := c.version.Push(phx.Push{JoinRef: c.ref, Topic: phx.Text(c.Name()), Event: name, Payload: payload})
 	return f
 }
 
@@ -134,6 +146,15 @@ func (c *Channel) options() Options {
 		return Options{}
 	}
 	return c.extra.options
+}
+
+// replyRef returns the join_ref for the results of pushes. After phx_error, the client can join again at any moment,
+// and then drops each frame with the old join_ref. It accepts a reply without one, and finds the push by its ref.
+func (c *Channel) replyRef() phx.Term {
+	if c.phase == warned || c.phase == detached {
+		return phx.Null
+	}
+	return c.ref
 }
 
 // joinRef returns the join_ref as the client sent it. Replies and pushes use ref.

@@ -191,7 +191,7 @@ func (c *Client) TokenExpires() time.Time { return c.who().token.Expires() }
 // Joined yields the topic and the user of each joined channel.
 func (c *Client) Joined(yield func(topic, user string) bool) {
 	for _, ch := range c.channels {
-		if ch.phase == joined && !yield(ch.topic, c.userOf(ch)) {
+		if ch.phase.receives() && !yield(ch.topic, c.userOf(ch)) {
 			return
 		}
 	}

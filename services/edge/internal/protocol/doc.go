@@ -36,8 +36,8 @@
 //
 // # Endings
 //
-// A channel whose socket closes or whose topic is lost is detached: the client receives nothing
-// more, but the messages in the queue are still handled. A channel whose right ends refuses them
+// A channel whose socket closes or whose topic is lost is detached: the client receives no more
+// broadcasts, but the messages in the queue are still handled. A channel whose right ends refuses them
 // (ending.go). A channel that has only missed broadcasts is warned: it continues until its next join (warning.go).
 //
 // # Order

@@ -28,7 +28,8 @@ import (
 //
 // Clients join again after phx_error, but not after phx_close. The queue can have these fates:
 //
-//   - handled: only deliveries stop ([Channel.detach]), and the channel ends when its queue is empty.
+//   - handled: only deliveries stop ([Channel.detach]), and the channel ends when its queue is empty. On an open
+//     socket, the pushes still get their replies.
 //   - refused: pushes get "unmatched topic", or no reply if they waited for a handler ([Channel.end]).
 //     A join in the queue starts a new channel.
 //   - passed: the new channel takes the queue over.
@@ -46,11 +47,20 @@ const reasonCrash = "channel_crash"
 
 // detach ends the deliveries and the presence of a joined channel, after the last frames.
 func (c *Channel) detach(s *step, why LeaveReason, last ...wsframe.Frame) {
-	if c.phase != joined {
+	if !c.phase.receives() {
 		return
 	}
 
-	c.phase = detached
+	mayHaveJoinedAgain := c.phase.awaitsJoin() || why == LeftByClient || why == LeftReplaced
+	if mayHaveJoinedAgain && c.watchesList() {
+		s.noteDeparture(c.topic)
+	}
+
+	if c.phase == standingIn { // it has no right to the handling of its messages
+		c.phase = ended
+	} else {
+		c.phase = detached
+	}
 	s.changeReach()
 	c.setLeaveReason(why)
 
@@ -80,7 +90,7 @@ func (c *Channel) end(s *step, why LeaveReason, last ...wsframe.Frame) bool {
 
 // reportEnding tells operators why a channel is about to stop receiving.
 func (c *Channel) reportEnding(s *step, why LeaveReason, reason string) {
-	if user := s.userOf(c); user != "" && c.phase == joined {
+	if user := s.userOf(c); user != "" && c.phase.receives() {
 		s.do(Ended{c, why, user, reason})
 	}
 }
@@ -114,14 +124,14 @@ func (c *Channel) leaveReason() LeaveReason {
 
 // unlist reports the end of a channel to presence.
 func (c *Channel) unlist(s *step, why LeaveReason) {
-	if c.standsIn() {
-		c.warned().listed.unlist(s, why)
+	if c.work != nil && c.work.listed != nil {
+		c.work.listed.unlist(s, why)
 	}
 	if c.flags&occupying != 0 {
 		c.flags &^= occupying
 		s.do(Vacate{Channel: c, Returns: why == LeftLost || s.moving})
 	}
-	if c.extra != nil && c.extra.watching {
+	if c.watchesList() {
 		c.extra.watching = false
 		s.do(Unwatch{Channel: c, Returns: why == LeftClosed && s.moving})
 	}
@@ -143,7 +153,6 @@ func (c *Channel) leave(s *step, m phx.Message) {
 	}
 
 	c.reportEnding(s, LeftByClient, "")
-	c.noteLeave(s)
 	c.end(s, LeftByClient, c.version.OK(c.ref, m.Ref, m.Topic), c.version.Close(c.joinRef(), m.Topic, ""))
 }
 
@@ -162,7 +171,7 @@ func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
 // fail ends the channel so that the client joins again.
 func (c *Channel) fail(s *step, why LeaveReason, outcome Outcome, err error, reason string) {
 	c.reportEnding(s, why, reason)
-	live := c.phase == joined
+	live := c.phase.receives()
 	endedNow := c.end(s, why)
 	if !endedNow {
 		return
@@ -195,11 +204,11 @@ func (c *Channel) expire(s *step, why error) { c.fail(s, LeftExpired, expired, w
 // lose detaches a channel that has missed broadcasts. The client joins again, and receives them
 // or learns that they are lost.
 func (c *Channel) lose(s *step, last ...wsframe.Frame) {
-	if c.phase != joined {
+	if !c.phase.receives() {
 		return
 	}
 
-	if c.warned() == nil { // a second error would only restart the client's timer
+	if c.phase == joined { // a second error would only restart the client's timer
 		c.reportEnding(s, LeftLost, channel.ErrUnavailable.Error())
 		s.do(channelLost)
 		last = append(last, c.version.Error(c.joinRef(), phx.Text(c.Name()), channel.ErrUnavailable.Error()))
@@ -273,7 +282,7 @@ func (k Kick) apply(s *step) {
 			j.kick(s, k)
 		case k.matches(s, c):
 			s.do(Kicked)
-			s.do(Banned{Channel: c, Live: c.phase == joined})
+			s.do(Banned{Channel: c, Live: c.phase.receives()})
 			c.kick(s, k.Reason)
 		}
 	})

@@ -49,15 +49,18 @@ type join struct {
 	channel    *Channel
 	ref, topic phx.Term // of the message
 	params     Payload  // empty if the channel has no [extra], because no stage reads them then
-	replaced   *Channel // The join replaces this channel, whose phx_close follows the reply.
-	warning    *warning // of that channel, if it has the same topic; it then gets no phx_close
-	sameRules  bool     // that channel had the current namespace
 	span       Span
 	stage      stage
 	arrived    time.Duration // since Settings.Start
 	kickMark   uint64        // of [Kicks], from the start of the join
 	kickUser   string        // whose kicks since that mark have reached the join
 	deadline   time.Time     // of the stage; zero for none
+
+	// What the join replaces. Both channels are nil, or neither is.
+	replaced       *Channel // Its phx_close follows the reply.
+	listed         *Channel // It keeps the user in the presence list: replaced, or the channel for which that stood in.
+	followsWarning bool     // replaced has awaited this join of its topic, and gets no phx_close
+	sameRules      bool     // replaced had the current namespace
 
 	// These are embedded to save allocations; see [Effect].
 	work         work
@@ -265,8 +268,8 @@ func (j *join) kick(s *step, k Kick) {
 // disconnect continues a join whose client is gone, without the stages that serve deliveries.
 func (j *join) disconnect(s *step) {
 	s.do(Unsubscribe{j.channel})
-	if j.replaced != nil {
-		j.listedBefore().unlist(s, j.leaveReason(s, LeftClosed))
+	if j.listed != nil {
+		j.listed.unlist(s, j.leaveReason(s, LeftClosed))
 	}
 
 	switch j.stage {

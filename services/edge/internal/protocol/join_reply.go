@@ -111,7 +111,7 @@ func (j *join) encodeReply(s *step, response Payload, start channel.Position) (w
 
 // withOldClose returns the reply, followed by the phx_close of the replaced channel, if any. Phoenix has this order.
 func (j *join) withOldClose(reply wsframe.Frame) []wsframe.Frame {
-	if j.replaced == nil || j.warning != nil {
+	if j.replaced == nil || j.followsWarning {
 		return []wsframe.Frame{reply}
 	}
 	return []wsframe.Frame{reply, j.channel.version.Close(j.replaced.joinRef(), j.topic, "")}
@@ -171,7 +171,7 @@ func (j *join) admit(s *step, p phase) {
 	case j.lost:
 		c.lose(s)
 	case j.missed:
-		c.warn(s)
+		c.noteGap(s)
 	}
 
 	c.watchRights(s)
@@ -197,8 +197,8 @@ func (j *join) finish(s *step, outcome Outcome, err error) {
 	}
 
 	s.endSpan(&j.span, j.channel, outcome, err)
-	if j.replaced != nil {
-		j.listedBefore().unlist(s, LeftReplaced)
+	if j.listed != nil {
+		j.listed.unlist(s, LeftReplaced)
 	}
 }
 
@@ -298,6 +298,9 @@ func (j *join) sendRejection(s *step) {
 		s.do(Unsubscribe{c})
 	}
 
+	if j.listed.watchesList() || c.NeedsListTwice() {
+		s.noteDeparture(c.topic)
+	}
 	j.finish(s, r.outcome, r.err)
 	switch r.outcome {
 	case JoinFailed:

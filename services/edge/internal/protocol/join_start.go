@@ -80,11 +80,11 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 // yieldToShedJoin ends a channel whose client has joined again, although the edge has had no room for that join. The
 // client has given the channel up, and could not leave it. Only a warned channel waits for the next join. c may be nil.
 func (c *Channel) yieldToShedJoin(s *step) {
-	if c.warned() != nil {
-		c.awaitRetry(s)
+	if c == nil || !c.phase.receives() {
 		return
 	}
-	if c == nil || c.phase != joined {
+	if c.phase.awaitsJoin() {
+		c.work.rejoinBy = s.wakeAfter(retryTime)
 		return
 	}
 
@@ -158,26 +158,31 @@ func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) 
 func (j *join) replace(s *step, old *Channel) {
 	s.channels[slices.Index(s.channels, old)] = j.channel
 	j.channel.work.queue = old.waiting()
-	warning := old.warned()
-	if old.topic != j.channel.topic && old.phase == joined { // one is private, the other public
-		old.unlist(s, LeftReplaced)
-	}
-	old.work = nil
-
-	if old.phase != joined {
+	sameTopic := old.topic == j.channel.topic // otherwise one is private, and the other public
+	if !old.phase.receives() {
+		old.work = nil
 		old.end(s, old.leaveReason())
 		old.leaveHandler(s)
 		return
 	}
+	if !sameTopic {
+		old.unlist(s, LeftReplaced)
+	}
 
-	// Setting the phase here makes end skip detach, which would remove the user from the presence list.
-	j.replaced = old
-	old.phase = detached
-	if old.topic == j.channel.topic {
-		j.warning = warning
+	j.replaced, j.listed = old, old
+	if old.phase == standingIn { // it has no entry of its own
+		j.listed, old.work.listed = old.work.listed, nil
+		old.unlist(s, LeftReplaced)
+	}
+	if sameTopic {
+		j.followsWarning = old.phase.awaitsJoin()
 		j.sameRules = old.ns == j.channel.ns
 		j.subscribe(s, takingOver, old)
 	}
+
+	// Setting the phase here makes end skip detach, which would remove the user from the presence list.
+	old.work = nil
+	old.phase = detached
 	s.do(Unsubscribe{old})
 	old.end(s, LeftReplaced)
 }

@@ -128,7 +128,7 @@ func (c *Channel) refusesAtOnce(m message) bool {
 	if !m.shed || c == nil {
 		return false
 	}
-	forJoinedChannel := c.phase == joined && m.JoinRef == c.ref
+	forJoinedChannel := c.phase.takesPushes() && m.JoinRef == c.ref
 	if !forJoinedChannel || !isPush(m) {
 		return false
 	}

@@ -33,6 +33,9 @@ func (c *Channel) list(s *step, entry *Presence) {
 	s.do(Occupy{c, user})
 }
 
+// watchesList reports whether the channel, which may be nil, receives the presence list.
+func (c *Channel) watchesList() bool { return c != nil && c.extra != nil && c.extra.watching }
+
 // compareKey returns the entry, which may be nil, with [Presence.IsUser] set for the current user of the channel.
 func (c *Channel) compareKey(s *step, entry *Presence) *Presence {
 	if entry == nil || !entry.ByClient {
@@ -121,7 +124,7 @@ type presenceChange struct {
 // handler cannot bring the user back.
 func (change presenceChange) execute(s *step, c *Channel) {
 	unchanged := change.track == nil && !change.untrack
-	if c.phase != joined || unchanged {
+	if !c.phase.receives() || unchanged {
 		return
 	}
 

@@ -48,7 +48,8 @@ func (p *Push) Span() *Span {
 // replyText replies with an object that has one member.
 func (p *Push) replyText(s *step, member, text string) {
 	response := Payload{Data: phx.WithMember(nil, member, []byte(phx.Text(text)))}
-	f, _ := p.channel.encodeReply(p.channel.ref, p.ref, p.topic, Reply{Payload: response}) // never fails for text
+	c := p.channel
+	f, _ := c.encodeReply(c.replyRef(), p.ref, p.topic, Reply{Payload: response}) // never fails for text
 	p.reply(s, f, nil)
 }
 
@@ -271,7 +272,7 @@ func (p *Push) finish(s *step) {
 	}
 }
 
-func (p *Push) ok() wsframe.Frame { return p.channel.version.OK(p.channel.ref, p.ref, p.topic) }
+func (p *Push) ok() wsframe.Frame { return p.channel.version.OK(p.channel.replyRef(), p.ref, p.topic) }
 
 // deny refuses a push that has no span yet.
 func (p *Push) deny(s *step, a attempt, outcome Outcome, err error) {
@@ -282,7 +283,7 @@ func (p *Push) deny(s *step, a attempt, outcome Outcome, err error) {
 
 func (p *Push) refuse(s *step, outcome Outcome, err error) {
 	s.do(outcome)
-	p.reply(s, refusalOf(p.channel.version, p.channel.ref, p.ref, p.topic, err), err)
+	p.reply(s, refusalOf(p.channel.version, p.channel.replyRef(), p.ref, p.topic, err), err)
 }
 
 // reply sends the result of the push, which reports the failure err unless that is nil.
@@ -298,7 +299,7 @@ func (p *Push) reply(s *step, f wsframe.Frame, err error) {
 
 	switch {
 	case p.quiet:
-	case c.phase == joined:
+	case c.phase != ended && !s.gone():
 		s.sendResult(f, err)
 	default:
 		s.do(unreplied)

@@ -60,7 +60,7 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change prese
 // would do the same after a pause, but would count a failure. Anything else that the channel has to do goes first.
 func (p *Push) keepsWaiting(s *step, err error) bool {
 	c := p.channel
-	nothingElseToDo := c.phase == joined && len(c.waiting()) == 0 && !s.moving
+	nothingElseToDo := c.phase.takesPushes() && len(c.waiting()) == 0 && !s.moving
 	return errors.Is(err, pushkey.ErrPending) && p.keyed && nothingElseToDo
 }
 
@@ -88,10 +88,11 @@ func (e PushReplied) apply(s *step) {
 
 // handlerCrashed closes the channel, as Phoenix does when its process crashes.
 func (p *Push) handlerCrashed(s *step, err error) {
+	c := p.channel
 	if p.keyed { // otherwise the client would repeat the push without end
-		p.reply(s, p.channel.version.Refusal(p.channel.ref, p.ref, p.topic, reasonCrash), crashError(reasonCrash))
+		p.reply(s, c.version.Refusal(c.replyRef(), p.ref, p.topic, reasonCrash), crashError(reasonCrash))
 	}
-	p.channel.crash(s)
+	c.crash(s)
 	p.endCall(s, crashed, err)
 }
 
@@ -110,7 +111,7 @@ func (p *Push) respond(s *step, r PushResponse) {
 		c.extra.assigns = r.Assigns
 	}
 	change.execute(s, c)
-	if c.phase == joined {
+	if c.phase.receives() {
 		s.send(pushes...)
 	}
 
@@ -135,7 +136,7 @@ func (p *Push) prepareReply(r PushResponse) (change presenceChange, err error) {
 	case r.Presence == nil && !r.Untrack:
 		change = call.change
 	}
-	call.reply, err = p.channel.encodeReply(p.channel.ref, p.ref, p.topic, *r.Reply)
+	call.reply, err = p.channel.encodeReply(p.channel.replyRef(), p.ref, p.topic, *r.Reply)
 	return change, err
 }
 
@@ -145,7 +146,7 @@ func (p *Push) conclude(s *step, r PushResponse) {
 	switch {
 	case r.Failed != nil: // ok would hide the loss
 		s.do(broadcastFailed)
-		p.reply(s, c.version.Refusal(c.ref, p.ref, p.topic, Reason(r.Failed)), r.Failed)
+		p.reply(s, c.version.Refusal(c.replyRef(), p.ref, p.topic, Reason(r.Failed)), r.Failed)
 	case call.reply.Len() > 0:
 		p.reply(s, call.reply, call.rejection)
 	}

@@ -30,12 +30,12 @@ func (c *Client) Reach(users, topics []string) (allUsers, allTopics []string) {
 		if ch.extra != nil {
 			addUser(c.userOf(ch))
 		}
-		if ch.phase == joined && ch.flags&pushOnly == 0 {
+		if ch.phase.receives() && ch.flags&pushOnly == 0 {
 			continue
 		}
 
 		topics = append(topics, ch.topic)
-		if j := ch.pendingJoin(); j != nil && j.warning != nil {
+		if j := ch.pendingJoin(); j != nil && j.followsWarning {
 			addUser(c.userOf(j.replaced))
 		}
 	}

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// A presence_diff is a broadcast, so it has no join_ref. If a client leaves a topic and joins it again,
-// as phoenix.js does after a timeout, diffs for the first channel can still be on their way. Presence
-// of phoenix.js keeps them, and applies them to the list of the second channel. It then shows users who
-// have left, until it receives another list. So such a channel receives its list twice.
+// A presence_diff is a broadcast, so it has no join_ref. Once a client has sent its next join, Presence of phoenix.js
+// keeps the diffs that still arrive, and applies them to the next list. If it misses the later diffs, because it has
+// left the topic or because that join has failed, it then shows users who have left, until it receives another list.
+// So the next channel of such a client receives its list twice.
 
 // rejoinTime covers the timers with which stock clients repeat a join. That of phoenix.js has up to 10 s.
 const rejoinTime = 30 * time.Second
 
-// departures are the topics with a presence list that a client has left recently, oldest first.
+// departures are the topics with a presence list whose diffs have recently ended for a client, oldest first.
 type departures []departure
 
 type departure struct {
@@ -21,22 +21,20 @@ type departure struct {
 	at    time.Duration // since Settings.Start
 }
 
-// noteLeave records the departure from a topic with a presence list. It must run before the channel ends, which clears
-// watching.
-func (c *Channel) noteLeave(s *step) {
-	if c.extra == nil || !c.extra.watching {
+// noteDeparture records that the diffs of a topic end for a client that may have kept some of them.
+func (s *step) noteDeparture(topic string) {
+	if s.gone() {
 		return
 	}
-
 	if s.identity == nil {
 		s.identity = new(identity)
 	}
 
-	left := s.pruneDepartures()
+	left := slices.DeleteFunc(s.pruneDepartures(), func(d departure) bool { return d.topic == topic })
 	if len(left) >= s.Limits.Channels {
 		left = slices.Delete(left, 0, 1)
 	}
-	s.identity.departures = new(append(left, departure{c.topic, s.Now.Sub(s.Start)}))
+	s.identity.departures = new(append(left, departure{topic, s.Now.Sub(s.Start)}))
 }
 
 // pruneDepartures forgets the departures that are older than rejoinTime, and returns the rest.

@@ -193,7 +193,7 @@ func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error 
 	case !change.Rejoin:
 		c.adoptNamespace(s, ns, token, gainsToken)
 		return c.checkUser(s)
-	case c.phase != joined: // a detached channel finishes its queue under the old rules
+	case c.phase == detached: // it finishes its queue under the old rules
 	case e.Rejoin:
 		return rights.ErrRulesChanged
 	default:
@@ -239,7 +239,7 @@ func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights
 		return
 	}
 
-	c.extra.owesLeave = ns.CallsHandler() && !c.standsIn()
+	c.extra.owesLeave = ns.CallsHandler() && c.phase != standingIn
 	if ns.Join != namespace.JoinHandler {
 		c.extra.expires = time.Time{}
 	}

@@ -208,7 +208,7 @@ func (r *replay) catchUp(s *step, c *Channel, page *hub.Page) CatchUp {
 
 // handleProgress continues the replay after the gate has sent what it could.
 func (c *Channel) handleProgress(s *step, e Progressed) {
-	if c.phase != joined || c.extra == nil {
+	if !c.phase.receives() || c.extra == nil {
 		return
 	}
 
@@ -261,7 +261,7 @@ func (r *replay) readOrWait(s *step, c *Channel, e Progressed) {
 // watchCursor handles the deadlines of the replay and of the cursor.
 func (c *Channel) watchCursor(s *step) {
 	extra := c.extra
-	if extra == nil || c.phase != joined {
+	if extra == nil || !c.phase.receives() {
 		return
 	}
 
@@ -308,7 +308,7 @@ func (e Progressed) apply(s *step) {
 }
 
 func (e Gap) apply(s *step) {
-	if e.Channel.phase <= joined {
+	if e.Channel.phase < detached {
 		s.do(CatchUp{Channel: e.Channel})
 	}
 }

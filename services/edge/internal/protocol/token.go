@@ -74,16 +74,16 @@ func (c *Channel) watchExpiry(s *step) error {
 // ends a channel whose right has ended.
 func (c *Channel) watchRights(s *step) {
 	// Even a plain channel must remember that it has requested a token for the socket.
-	if c.extra == nil && c.phase == joined && s.mustRenew() {
+	if c.extra == nil && c.phase.receives() && s.mustRenew() {
 		c.extra = new(extra)
 	}
 
-	handlesMessages := c.phase == joined || c.phase == detached
+	handlesMessages := c.phase.receives() || c.phase == detached
 	if c.extra == nil || !handlesMessages {
 		return
 	}
 
-	if c.phase == joined {
+	if c.phase.receives() {
 		c.requestToken(s)
 	}
 	if err := c.watchExpiry(s); err != nil {
@@ -195,7 +195,7 @@ func (n *renewal) handleVerified(s *step, t *rights.Token, err error) {
 	switch {
 	case err != nil:
 		n.refuse(s, notRefreshed, err)
-	case n.channel.phase == joined:
+	case n.channel.phase.receives():
 		n.reply(s, n.ok(), nil)
 	}
 }

@@ -87,7 +87,7 @@ func (s *step) identify(c *Channel, before string) {
 	case s.who().expected == nil:
 	case c == nil:
 		Greet{}.apply(s)
-	case c.phase == joined:
+	case c.phase.receives():
 		s.send(c.Notice(rights.EventUser, userPayload(user)))
 	}
 }

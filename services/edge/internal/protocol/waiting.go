@@ -36,13 +36,15 @@ type message struct {
 //
 // At most one of join and push is set, and the channel is then busy. Messages leave the queue in the order of their
 // arrival, and count in the client's pending and pendingBytes until then. An idle channel drops its work to save
-// memory, unless it has to remember keyFailed or a warning.
+// memory, unless it has to remember keyFailed or waits for its client's next join.
 type work struct {
 	join      *join
 	push      *Push     // This push blocks the queue: it waits for a handler, a token, or the mesh if it has a key.
 	queue     []message // The queue belongs to the topic, so a join hands the rest to the next channel.
 	replaceBy time.Time // when the first join in queue stops waiting; zero for none
-	warning   *warning  // nil unless the client has been asked to join again
+	warnBy    time.Time // in the phase joined: when a warning stops waiting for pushes; zero if none is due
+	rejoinBy  time.Time // in the phases warned and standingIn: when the channel stops waiting for the next join
+	listed    *Channel  // the ended channel that keeps the user in the presence list while this one stands in
 	keyFailed bool      // the client has to repeat the latest push with a key
 }
 
@@ -139,7 +141,7 @@ func (s *step) receive(topic string, m message) {
 		c.watchRights(s) // the tick may be late
 	}
 
-	receivesNothing := c != nil && c.phase > joined
+	receivesNothing := c != nil && c.phase >= detached
 	if receivesNothing && isPush(m) && !c.joinWaits() {
 		s.refuseUnmatched(m, unmatchedTopic) // the client could not receive the result
 		s.advance(c)
@@ -231,7 +233,10 @@ func (s *step) advance(c *Channel) {
 		return
 	}
 
-	// The queue is empty now, so a detached channel has done its last work.
+	// The queue is empty now, so a warning has nothing more to wait for, and a detached channel has done its last work.
+	if c.owesWarning() && c.relays == 0 {
+		c.warn(s)
+	}
 	if c.phase == detached {
 		c.end(s, c.leaveReason())
 	}
@@ -240,7 +245,8 @@ func (s *step) advance(c *Channel) {
 		s.channels = slices.DeleteFunc(s.channels, func(other *Channel) bool { return other == c })
 		s.changeReach()
 	}
-	if c.work != nil && !c.work.keyFailed && c.work.warning == nil {
+	remembers := c.phase.awaitsJoin() || c.owesWarning()
+	if c.work != nil && !c.work.keyFailed && !remembers {
 		c.work = nil
 	}
 }
@@ -266,7 +272,7 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 		return startJoin(s, c, m), true
 	case noChannel && event == channel.EventLeave:
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
-	case noChannel, c.standsIn() && event != channel.EventLeave:
+	case noChannel, c.phase == standingIn && event != channel.EventLeave:
 		s.do(PushRejected{termText(m.Topic), event, errUnmatched.Error(), ""})
 		s.refuseUnmatched(m, unmatchedTopic)
 	case m.JoinRef != phx.Null && m.JoinRef != c.ref:
@@ -287,7 +293,7 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 
 // relaying reports whether a joined channel has relayed pushes in flight. A leave or a new join then waits, so that
 // their replies are sent first. c may be nil.
-func (c *Channel) relaying() bool { return c != nil && c.phase == joined && c.relays > 0 }
+func (c *Channel) relaying() bool { return c != nil && c.phase.receives() && c.relays > 0 }
 
 // refuseUnmatched sends the error "unmatched topic", for a push without a channel or a join without a namespace.
 func (s *step) refuseUnmatched(m message, outcome Outcome) {

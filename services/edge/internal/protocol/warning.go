@@ -12,10 +12,12 @@ import (
 // A client without a cursor learns of a gap only from phx_error, after which it joins again and refetches its state.
 // Stock clients still pass broadcasts to the app until then. So the channel is only warned:
 //
-//  1. It receives phx_error, and stays joined.
-//  2. The client's next join takes the subscription over, so that no further broadcast is missed.
-//  3. If the edge cannot serve that join now, the new channel stands in for the old one until the next join.
-//  4. Without a join, the channel ends like one whose topic is lost.
+//  1. It stays joined until its pushes have their replies, because some clients fail all open pushes at phx_error. A
+//     client that pushes without a pause gets the timeout of its namespace for that.
+//  2. It receives phx_error, and is warned. Its further replies have no join_ref; see [Channel.replyRef].
+//  3. The client's next join takes the subscription over, so that no further broadcast is missed.
+//  4. If the edge cannot serve that join now, the new channel stands in for the old one until the next join.
+//  5. Without a join, the channel ends like one whose topic is lost.
 //
 // Everything that ends other channels also ends these, at once.
 
@@ -28,30 +30,6 @@ const (
 	recheckTime = time.Second
 )
 
-// warning is the state of a joined channel whose client has been asked to join again.
-type warning struct {
-	until time.Time
-
-	// standsIn is set if the channel's own join has failed. It only receives broadcasts, because its handler does not
-	// know it.
-	standsIn bool
-	// listed is the ended channel that keeps the user in the presence list meanwhile. It is set only with standsIn.
-	listed *Channel
-}
-
-// warned returns the warning of the channel, or nil. c may be nil.
-func (c *Channel) warned() *warning {
-	if c == nil || c.work == nil {
-		return nil
-	}
-	return c.work.warning
-}
-
-func (c *Channel) standsIn() bool {
-	w := c.warned()
-	return w != nil && w.standsIn
-}
-
 // apply also warns a channel that is still joining, because its handler may have read a snapshot before the gap.
 func (e Missed) apply(s *step) {
 	if j := e.Channel.pendingJoin(); j != nil {
@@ -59,62 +37,65 @@ func (e Missed) apply(s *step) {
 		return
 	}
 
-	e.Channel.warn(s)
+	e.Channel.noteGap(s)
 	s.advance(e.Channel)
 }
 
-// warn asks the client to join again, unless it knows that already.
-func (c *Channel) warn(s *step) {
-	switch {
-	case c.phase != joined || c.warned() != nil:
-	case s.CloseOnError && s.version != phx.Stream: // the client would not join again on this socket
-		c.lose(s)
-	default:
-		reason := channel.ErrUnavailable.Error()
-		c.reportEnding(s, LeftLost, reason)
-		s.do(channelLost)
-
-		if s.version == phx.Stream {
-			reason = rights.ReasonGap
-		}
-		s.send(c.version.Error(c.joinRef(), phx.Text(c.Name()), reason))
-		c.ensureWork().warning = &warning{until: s.wakeAfter(warningTime)}
+// noteGap makes a warning due, unless the client is about to join again anyway. [step.advance] sends it as soon as the
+// channel has no push, and [Channel.watchWarning] at the deadline. A further gap does not postpone that.
+func (c *Channel) noteGap(s *step) {
+	if c.phase == joined && !c.owesWarning() {
+		c.ensureWork().warnBy = s.wakeAfter(c.ns.Timeout)
 	}
 }
 
-// watchWarning ends a channel whose client has not joined again.
+func (c *Channel) owesWarning() bool {
+	return c.phase == joined && c.work != nil && !c.work.warnBy.IsZero()
+}
+
+// warn asks the client of a joined channel to join again.
+func (c *Channel) warn(s *step) {
+	if s.CloseOnError && s.version != phx.Stream { // the client would not join again on this socket
+		c.lose(s)
+		return
+	}
+
+	reason := channel.ErrUnavailable.Error()
+	c.reportEnding(s, LeftLost, reason)
+	s.do(channelLost)
+
+	if s.version == phx.Stream {
+		reason = rights.ReasonGap
+	}
+	s.send(c.version.Error(c.joinRef(), phx.Text(c.Name()), reason))
+	c.phase = warned
+	c.work.rejoinBy = s.wakeAfter(warningTime)
+}
+
+// watchWarning sends a warning that has waited long enough, and ends a channel whose client has not joined again.
 func (c *Channel) watchWarning(s *step) {
-	w := c.warned()
-	if w == nil || c.phase != joined || !s.reachedOrWake(w.until) {
+	if c.owesWarning() && s.reachedOrWake(c.work.warnBy) {
+		c.warn(s)
+	}
+	if !c.phase.awaitsJoin() || !s.reachedOrWake(c.work.rejoinBy) {
 		return
 	}
 
 	// The join can wait behind pushes or in a paused socket. After a late tick, the edge has yet to read the socket.
-	tickIsLate := s.Now.Sub(w.until) > recheckTime
+	tickIsLate := s.Now.Sub(c.work.rejoinBy) > recheckTime
 	if c.joinWaits() || s.paused() || tickIsLate {
-		w.until = s.wakeAfter(recheckTime)
+		c.work.rejoinBy = s.wakeAfter(recheckTime)
 		return
 	}
 	c.lose(s)
-}
-
-// awaitRetry gives a warned channel more time, because the edge has had no room for its client's join.
-func (c *Channel) awaitRetry(s *step) { c.warned().until = s.wakeAfter(retryTime) }
-
-// listedBefore returns the replaced channel that is in the presence list, or nil.
-func (j *join) listedBefore() *Channel {
-	if j.warning != nil && j.warning.standsIn {
-		return j.warning.listed
-	}
-	return j.replaced
 }
 
 // keepTracked continues the entry that the client has tracked in the warned channel. Otherwise its user would be
 // missing from the list until the client tracks itself again.
 func (j *join) keepTracked(s *step) {
 	c := j.channel
-	old := j.listedBefore()
-	tracksItself := j.warning != nil && j.entry == nil && c.options().Key != ""
+	old := j.listed
+	tracksItself := j.followsWarning && j.entry == nil && c.options().Key != ""
 	if !tracksItself || old.extra == nil || old.extra.entry == nil {
 		return
 	}
@@ -135,17 +116,17 @@ func (j *join) keepTracked(s *step) {
 // concernsWarned reports whether a kick names the user of the warned channel that the join replaces. A handler may
 // not have named that user again yet.
 func (j *join) concernsWarned(s *step, k Kick) bool {
-	return j != nil && j.warning != nil && k.User == s.userOf(j.replaced)
+	return j != nil && j.followsWarning && k.User == s.userOf(j.replaced)
 }
 
 // mayStandIn reports whether the join keeps the subscription of a warned channel although it fails with r.
 func (j *join) mayStandIn(s *step, r rejection) bool {
 	c, old := j.channel, j.replaced
-	if j.warning == nil {
+	if !j.followsWarning {
 		return false
 	}
 
-	// Only the edge's own errors count. A handler that rejects the join has decided, whatever reason it names.
+	// These errors mean that nobody has decided. A handler that rejects the join has, whatever reason it names.
 	temporary := errors.Is(r.err, channel.ErrUnavailable) ||
 		errors.Is(r.err, channel.ErrOverloaded) ||
 		errors.Is(r.err, channel.ErrTimeout)
@@ -180,14 +161,21 @@ func (j *join) standIn(s *step) bool {
 	}
 
 	c.leaveFailedJoin(s)
-	listed := j.listedBefore()
-	j.replaced, j.warning = nil, nil // so that finish leaves the presence list alone
+	listed := j.listed
+	j.listed = nil // so that finish leaves the presence list alone
 	j.finish(s, j.rejection.outcome, j.rejection.err)
 
-	c.phase = joined
-	c.ensureWork().warning = &warning{until: s.wakeAfter(retryTime), standsIn: true, listed: listed}
+	c.phase = standingIn
+	w := c.ensureWork()
+	w.rejoinBy, w.listed = s.wakeAfter(retryTime), listed
 	s.do(Identify{c, s.userOf(c)})
 	s.do(Release{c})
+
+	// Until it has a list for its latest join, phoenix.js only collects the diffs, even across a reconnect.
+	if listed.watchesList() {
+		c.extra.watching = true
+		s.do(Watch{c, nil, c.ns.Presence.MaxListed})
+	}
 	return true
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/internal/testkit"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/session"
 )
 
@@ -42,6 +44,50 @@ func TestOnlyAQuickRejoinReceivesItsListTwice(t *testing.T) {
 				a.got(t, slices.Repeat([]string{fmt.Sprintf(`["3",null,%q,"presence_state",{}]`, c.topic)}, c.lists)...)
 				a.hangUp()
 			})
+		})
+	}
+}
+
+// gotLists checks how many presence lists the channel of a join receives.
+func (w *warned) gotLists(joinRef string, n int) {
+	w.t.Helper()
+	w.take()
+	w.people.state()
+	list := fmt.Sprintf(`[%q,null,%q,"presence_state",{}]`, joinRef, warnedTopic)
+	w.got(w.t, slices.Repeat([]string{list}, n)...)
+}
+
+func TestKeptDiffsLeaveNoGhostAfterAWarning(t *testing.T) {
+	testWarned(t, "a rejoin that succeeds needs one list", func(w *warned) {
+		w.join("2").join(protocol.JoinResponse{}, nil)
+		w.gotLists("2", 1)
+	})
+
+	testWarned(t, "a channel that stands in has its own list", func(w *warned) {
+		w.failJoin("2")
+		w.gotLists("2", 1)
+	})
+
+	for name, endDiffs := range map[string]func(w *warned){
+		"no join in time": func(*warned) { pass(5 * time.Second) },
+		"a crashed join":  func(w *warned) { w.join("2").join(protocol.JoinResponse{}, channel.ErrCrashed) },
+		"no second join in time": func(w *warned) {
+			w.failJoin("2")
+			pass(15 * time.Second)
+		},
+		"crashed joins for minutes": func(w *warned) {
+			w.failJoin("2")
+			for i := range 20 {
+				w.join(fmt.Sprint("crash-", i)).join(protocol.JoinResponse{}, channel.ErrCrashed)
+				pass(10 * time.Second)
+			}
+		},
+	} {
+		testWarned(t, "two lists follow "+name, func(w *warned) {
+			endDiffs(w)
+			pass(time.Second)
+			w.join("9").join(protocol.JoinResponse{}, nil)
+			w.gotLists("9", 2)
 		})
 	}
 }

@@ -29,6 +29,16 @@ type warned struct {
 
 func testWarned(t *testing.T, name string, test func(w *warned)) {
 	t.Helper()
+	testBeforeGap(t, name, func(w *warned) {
+		w.mesh.interrupt()
+		w.got(w.t, gapError("1", warnedTopic))
+		test(w)
+	})
+}
+
+// testBeforeGap is [testWarned] for a test that causes the gap itself.
+func testBeforeGap(t *testing.T, name string, test func(w *warned)) {
+	t.Helper()
 	t.Run(name, func(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			w := &warned{t: t, handler: &backend{}, people: &people{}}
@@ -40,9 +50,6 @@ func testWarned(t *testing.T, name string, test func(w *warned)) {
 			w.client = w.mesh.client(1)
 			w.join("1").join(protocol.JoinResponse{User: "ada", Expires: time.Now().Add(time.Hour)}, nil)
 			w.got(t, ok("1", "1", warnedTopic))
-
-			w.mesh.interrupt()
-			w.got(t, gapError("1", warnedTopic))
 			test(w)
 
 			w.hangUp()
@@ -123,11 +130,13 @@ func TestWarnedChannelMissesNothingFurther(t *testing.T) {
 			pass(10 * time.Second) // the longest pause of phoenix.js
 			w.receives()
 		}
-		w.people.told(w.t, `enter room:1 1000 ada {}`)
+		// The failed channels only watch the list, so the user has one entry throughout.
+		const watch, leave = "enter room:1", "leave room:1"
+		w.people.told(w.t, `enter room:1 1000 ada {}`, watch, leave, watch, leave, watch)
 
 		w.join("9").join(protocol.JoinResponse{}, nil)
 		w.got(w.t, ok("9", "9", warnedTopic))
-		w.people.told(w.t, `enter room:1 1000 ada {}`, "leave room:1")
+		w.people.told(w.t, leave, `enter room:1 1000 ada {}`, leave)
 		if left := w.handler.ended(); len(left) != 1 {
 			w.t.Errorf("the handler has received the leaves %q, want only that of the first join", left)
 		}
