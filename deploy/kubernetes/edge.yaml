@@ -123,9 +123,6 @@ spec:
             - {name: clients, containerPort: 4000}
             - {name: admin, containerPort: 4001}
             - {name: agent, containerPort: 4002}
-          lifecycle:
-            preStop:
-              httpGet: {path: /drain, port: admin, httpHeaders: [{name: Skein-Drain, value: "true"}]}   # the drain begins before SIGTERM
           args: [--watch-config]   # a version that cannot reload rejects this flag, instead of ignoring changes
           envFrom:
             - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services

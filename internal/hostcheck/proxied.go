@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 )
 
@@ -44,6 +45,14 @@ func UnproxiedCall(metadata map[string][]string) error {
 
 func notLocal(header string) error {
 	return fmt.Errorf("a proxy has forwarded this request (header %s), so it does not count as local", header)
+}
+
+// OverLoopback reports whether both ends of a request's connection have loopback addresses. The caller's address is
+// not enough, because the sidecar of a service mesh can call the address of its pod from 127.0.0.6.
+func OverLoopback(r *http.Request) bool {
+	caller, err := netip.ParseAddrPort(r.RemoteAddr)
+	own, isTCP := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return err == nil && isTCP && caller.Addr().IsLoopback() && own.IP.IsLoopback()
 }
 
 // Exposed reports whether the operator has opened a listener to other machines.

@@ -17,11 +17,10 @@ import (
 	"github.com/skein-mesh/skein/internal/hostcheck"
 )
 
-// Admin serves /healthz, /readyz, /metrics and /debug/pprof to operators and monitoring
-// systems. Its port should not be public.
+// Admin serves /healthz, /readyz and /metrics to everybody who reaches its port, and /debug/pprof to callers on
+// loopback. It has no login, so no route may change anything.
 type Admin struct {
 	listener net.Listener
-	mux      *http.ServeMux
 	server   *http.Server
 }
 
@@ -39,7 +38,19 @@ func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{
 		ErrorLog: slog.NewLogLogger(t.Log.Handler(), slog.LevelWarn),
 	}))
+	mux.Handle("GET /debug/pprof/", loopbackOnly(profiles()))
 
+	return &Admin{listener, &http.Server{
+		Handler:           t.Hosts.Handler(mux),
+		ReadHeaderTimeout: 5 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    32 << 10,
+		ErrorLog:          slog.NewLogLogger(t.Log.Handler(), slog.LevelWarn),
+	}}
+}
+
+func profiles() http.Handler {
+	mux := http.NewServeMux()
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -49,22 +60,19 @@ func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-
-	return &Admin{listener, mux, &http.Server{
-		Handler:           t.Hosts.Handler(localOnly(listener, mux)),
-		ReadHeaderTimeout: 5 * time.Second,
-		IdleTimeout:       2 * time.Minute,
-		MaxHeaderBytes:    32 << 10,
-		ErrorLog:          slog.NewLogLogger(t.Log.Handler(), slog.LevelWarn),
-	}}
+	return mux
 }
 
-// localOnly lets a proxy reach only the health checks and the metrics of a port on loopback.
-func localOnly(listener net.Listener, next http.Handler) http.Handler {
+// loopbackOnly rejects the requests of other machines, also if a proxy on this one has forwarded them.
+func loopbackOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		monitors := r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || r.URL.Path == "/metrics"
-		if err := hostcheck.Unproxied(r.Header); err != nil && !monitors && !hostcheck.Exposed(listener) {
+		if err := hostcheck.Unproxied(r.Header); err != nil {
 			http.Error(w, err.Error()+"; call the admin port without the proxy", http.StatusForbidden)
+			return
+		}
+		if !hostcheck.OverLoopback(r) {
+			const advice = "profiles are served only over loopback; call 127.0.0.1 on this machine, or forward the port"
+			http.Error(w, advice, http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -79,9 +87,6 @@ func (t *Telemetry) alive() error {
 	}
 	return err
 }
-
-// Handle adds a handler for a pattern of [http.ServeMux]. Call it before Run.
-func (a *Admin) Handle(pattern string, handler http.Handler) { a.mux.Handle(pattern, handler) }
 
 // Readiness returns the handler of /readyz. It responds with 200, or with 503 and the
 // reason that ready returns.

@@ -33,7 +33,7 @@ func TestHealthChecksFailWhileALoopIsStuck(t *testing.T) {
 			time.Sleep(step.wait) // virtual time
 			for _, path := range []string{"/healthz", "/readyz"} {
 				w := httptest.NewRecorder()
-				admin.mux.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+				admin.server.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil))
 				if w.Code != step.status || strings.TrimSpace(w.Body.String()) != step.text {
 					t.Errorf("%s: %s: %d %s", step.name, path, w.Code, w.Body)
 				}

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -180,6 +181,36 @@ func TestAdmin(t *testing.T) {
 		`service_version="1.2.3"`, "go_goroutines", "process_resident_memory_bytes")
 	expect(t, url+"/debug/pprof/goroutine?debug=1", 200, "goroutine profile")
 	expect(t, url+"/", 404)
+}
+
+func TestOnlyLoopbackGetsProfiles(t *testing.T) {
+	admin := Nop().Admin(nil, func() error { return nil }).server.Handler
+	for _, c := range []struct {
+		caller, own, header string
+		want                int
+	}{
+		{"127.0.0.1", "127.0.0.1", "Accept", http.StatusOK},
+		{"[::1]", "::1", "Accept", http.StatusOK},
+		{"127.0.0.1", "127.0.0.1", "X-Forwarded-For", http.StatusForbidden},
+		{"192.0.2.7", "192.0.2.1", "Accept", http.StatusForbidden},
+		{"192.0.2.7", "127.0.0.1", "Accept", http.StatusForbidden}, // a NAT rule leads to loopback
+		{"127.0.0.6", "192.0.2.1", "Accept", http.StatusForbidden}, // a sidecar
+	} {
+		for path, want := range map[string]int{
+			"/debug/pprof/": c.want, "/debug/pprof/heap": c.want, "/debug/pprof/cmdline": c.want, "/readyz": http.StatusOK,
+		} {
+			ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(c.own)})
+			request := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, http.NoBody)
+			request.RemoteAddr = c.caller + ":50000"
+			request.Header.Set(c.header, "127.0.0.1")
+
+			response := httptest.NewRecorder()
+			admin.ServeHTTP(response, request)
+			if response.Code != want {
+				t.Errorf("%+v: %s has status %d, want %d", c, path, response.Code, want)
+			}
+		}
+	}
 }
 
 // serve runs the admin server until the test ends.

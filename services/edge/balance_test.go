@@ -186,27 +186,6 @@ func TestOperatorDrainsAndUndrains(t *testing.T) {
 	connect(t, e)
 }
 
-func TestDrainOnTheAdminPort(t *testing.T) {
-	e := serving(t)
-	sockets := []*bufio.Reader{connect(t, e), connect(t, e)}
-	url := "http://" + e.deps.Admin.Addr().String() + "/drain"
-	if status, _, _ := knock(t, http.MethodGet, url); status != http.StatusForbidden || errors.Is(e.Ready(), errDraining) {
-		t.Errorf("a GET without the header started a drain: %d", status)
-	}
-	status, _, body := knock(t, http.MethodPost, url)
-	if status != http.StatusOK || body != `{"connections":0,"draining":true,"causes":["request"]}`+"\n" {
-		t.Errorf("%d %s", status, body)
-	}
-	for _, s := range sockets {
-		if code, _ := closing(t, s); code != 1012 {
-			t.Errorf("closed with %d", code)
-		}
-	}
-	if status, _, _ := knock(t, http.MethodDelete, url); status != http.StatusOK || errors.Is(e.Ready(), errDraining) {
-		t.Errorf("%d, ready: %v", status, e.Ready())
-	}
-}
-
 func TestDrainEndsPolls(t *testing.T) {
 	e := serving(t)
 	url := "http://" + e.deps.Clients.Addr().String() + "/socket/longpoll?vsn=2.0.0"
@@ -227,15 +206,14 @@ func TestDrainEndsPolls(t *testing.T) {
 		}
 		return false
 	})
-	if status, _, body := knock(t, http.MethodPost, "http://"+e.deps.Admin.Addr().String()+"/drain"); status != http.StatusOK {
-		t.Errorf("%d %s", status, body)
-	}
+	order := &fleetv1.Overrides{Seq: 1, Drains: []*fleetv1.Drain{{Edge: "e1", Incarnation: e.incarnation}}}
+	e.handleReportResponse("p1", &meshv1.ReportResponse{Overrides: order})
 	if body := <-responded; !strings.Contains(body, `"status":500`) {
 		t.Errorf("the response to the poll is %s", body)
 	}
-	if e.clients.opened() != 1 || e.clients.count() != 0 {
-		t.Errorf("%d of %d connections are left", e.clients.count(), e.clients.opened())
-	}
+	eventually(t, "the only connection has ended", func() bool {
+		return e.clients.opened() == 1 && e.clients.count() == 0
+	})
 }
 
 func TestAgentChecksAreCounted(t *testing.T) {

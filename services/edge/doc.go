@@ -41,6 +41,5 @@
 // rejects new clients, and closes its connections with 1012 one after the other. It
 // waits up to Draining.Calls for pushes and calls of handlers, and the uplink stops last.
 // An operator can also drain an edge that keeps running, with skein
-// drain or with /drain on the admin port. If the drain is cancelled, the edge accepts
-// clients again.
+// drain. If the drain is cancelled, the edge accepts clients again.
 package edge

@@ -5,7 +5,6 @@ package chaos
 import (
 	"flag"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -147,14 +146,9 @@ func (m *member) measure(t *testing.T, wave int) string {
 // get returns a page of the admin port.
 func (m *member) get(t *testing.T, path string) string {
 	t.Helper()
-	response, err := http.Get("http://" + m.Admin + path)
+	body, err := m.local(t, adminPort, path)
 	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err != nil || response.StatusCode != http.StatusOK {
-		t.Fatalf("%s%s: %s, %v", m.name, path, response.Status, err)
+		t.Fatalf("%s%s: %v", m.name, path, err)
 	}
 	return string(body)
 }

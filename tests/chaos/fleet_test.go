@@ -71,7 +71,7 @@ func (p plan) start(t *testing.T) *fleet {
 	for i := range 2 {
 		p := &member{host: f.network.add(t, fmt.Sprintf("presence-%d", i+1))}
 		p.prepare(t, "skein-presence", p.name, slices.Concat(f.join, []string{
-			"--grpc", p.address + ":6000", "--gossip", p.address + ":7946", "--admin", p.address + ":" + adminPort,
+			"--grpc", p.address + ":6000", "--gossip", p.address + ":7946", "--admin", ":" + adminPort,
 		}, f.presenceFlags)...)
 		f.presence = append(f.presence, p)
 		p.Launch(t)
@@ -98,7 +98,7 @@ func (f *fleet) newEdge(t *testing.T) *member {
 	h := f.network.add(t, fmt.Sprintf("edge-%d", i+1))
 	e := &member{host: h, proxy: newProxy(t, fmt.Sprintf("%s:%d", gateway, 5200+i), h.address+":4000")}
 	e.prepare(t, "skein-edge", e.name, slices.Concat([]string{
-		"--insecure", "--listen", e.address + ":4000", "--admin", e.address + ":" + adminPort, "--agent", e.address + ":4002",
+		"--insecure", "--listen", e.address + ":4000", "--admin", ":" + adminPort, "--agent", e.address + ":4002",
 		"--routers", strings.Join(routers, ","), "--drain-delay", "100ms", "--drain-spread", "1s", "--drain-wait", "1s",
 	}, tokenFlags(t), f.edgeFlags)...)
 	e.Descriptors(f.descriptors)
@@ -108,7 +108,7 @@ func (f *fleet) newEdge(t *testing.T) *member {
 func (f *fleet) prepareRouter(t *testing.T, r *member, id, advertised string) {
 	t.Helper()
 	r.prepare(t, "skein-router", id, slices.Concat(f.join, []string{
-		"--grpc", r.address + ":5000", "--gossip", r.address + ":7946", "--admin", r.address + ":" + adminPort, "--grpc-advertise", advertised,
+		"--grpc", r.address + ":5000", "--gossip", r.address + ":7946", "--admin", ":" + adminPort, "--grpc-advertise", advertised,
 	}, f.routerFlags)...)
 }
 
@@ -131,6 +131,13 @@ func (m *member) prepare(t *testing.T, program, id string, args ...string) {
 	}
 	args = slices.Concat([]string{"netns", "exec", m.name, process.Built(t, program), "--id", id}, args)
 	m.Process = process.New(t, id, tool, m.address+":"+adminPort, args...)
+}
+
+// local returns a page of an admin port from within its host, because other hosts get no profiles.
+func (h host) local(t *testing.T, port, path string) ([]byte, error) {
+	t.Helper()
+	curl := []string{"curl", "--fail", "--silent", "--noproxy", "*", "--max-time", "30", "127.0.0.1:" + port + path}
+	return exec.CommandContext(t.Context(), "ip", append([]string{"netns", "exec", h.name}, curl...)...).Output()
 }
 
 func (f *fleet) all() []*member { return slices.Concat(f.routers, f.presence, f.edges) }

@@ -111,7 +111,7 @@ func (f *hostFleet) configure(t *testing.T, m *machine) {
 	} {
 		m.commands[service] = append([]string{
 			process.Built(t, "skein-"+service), "--insecure",
-			"--id", fmt.Sprintf("%s-%d", service, m.number), "--admin", at(adminPorts[service]),
+			"--id", fmt.Sprintf("%s-%d", service, m.number), "--admin", ":" + adminPorts[service],
 		}, flags...)
 	}
 }
@@ -171,7 +171,7 @@ func (f *hostFleet) saveStacks(t *testing.T, folder string) {
 		if !m.on {
 			continue
 		}
-		stacks, _ := m.admin(routerService, "/debug/pprof/goroutine?debug=1")
+		stacks, _ := m.local(t, adminPorts[routerService], "/debug/pprof/goroutine?debug=1")
 		if err := os.WriteFile(filepath.Join(folder, fmt.Sprintf("router-%d.stacks", m.number)), stacks, 0o600); err != nil {
 			t.Error(err)
 		}

@@ -6,4 +6,6 @@ package compat
 // the next release begins. The breaks of Go names are listed in .ci/pinned/apicheck.
 
 // removedNames has the names that are gone, by their kind in [TestNamesStay].
-var removedNames = map[string][]string{}
+var removedNames = map[string][]string{
+	"routes": {"edge-3 GET /drain 403", "edge-4 GET /drain 403"}, // SIGTERM and skein drain start the same drain
+}

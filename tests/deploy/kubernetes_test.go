@@ -110,8 +110,8 @@ func (f *fleet) probesUseOpenPorts(t *testing.T) {
 				t.Errorf("%s: a probe uses an unknown port: %+v", name, probe)
 			}
 		}
-		if stop := c.Lifecycle; name == "skein-edge" && (stop == nil || stop.PreStop.HTTPGet.Path != "/drain" || len(stop.PreStop.HTTPGet.HTTPHeaders) != 1 || stop.PreStop.HTTPGet.HTTPHeaders[0].Name != "Skein-Drain") {
-			t.Errorf("%s does not drain before it is stopped", name)
+		if c.Lifecycle != nil {
+			t.Errorf("%s has a hook, which would delay the SIGTERM that starts its drain", name)
 		}
 	}
 }

@@ -9,13 +9,17 @@ import XMLHttpRequest from "xhr2";
 import { SkeinClient, backoff, follow } from "../../../clients/js/index.js";
 import { Browser } from "../lib/browser.mjs";
 import { versions } from "../lib/client.mjs";
-import { Fleet, Process, addresses } from "../lib/fleet.mjs";
+import { Fleet, Process, addresses, run } from "../lib/fleet.mjs";
 import { Proxy } from "../lib/proxy.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 globalThis.XMLHttpRequest = XMLHttpRequest;
 const config = "{sse: true, namespaces: [{topics: feed, join: open, push: relay, history: {size: 10}}]}";
-const drain = ({ admin }) => fetch(`http://${admin}/drain`, { method: "POST" });
+const drain = async ({ id, presence }) => {
+  const command = (...args) => run("skein", [...args, "--presence", presence]);
+  await eventually("the report of the edge", async () => (await command("top", "--once")).includes(id));
+  await command("drain", id, "--detach");
+};
 
 async function startFleet(t, options) {
   const fleet = new Fleet({ routers: 1, presence: 0, config, ...options });
@@ -23,17 +27,20 @@ async function startFleet(t, options) {
   return fleet.start();
 }
 
-const startEdge = (...edge) => async (t) => (await startFleet(t, { edges: 1, edge })).edges[0];
+const startEdge = (...edge) => async (t) => {
+  const fleet = await startFleet(t, { presence: 1, edges: 1, edge });
+  return Object.assign(fleet.edges[0], { presence: fleet.presence[0].grpc });
+};
 
 async function startOnlyServer(t) {
-  const [host, admin] = await addresses(2);
-  const others = ["grpc", "http", "presence-grpc", "dashboard"].map((name) => `--${name}=127.0.0.1:0`);
+  const [host, admin, presence] = await addresses(3);
+  const others = ["grpc", "http", "dashboard"].map((name) => `--${name}=127.0.0.1:0`);
   const rules = ["--api-keys=[]", "--namespaces", "[{topics: feed, join: open, push: deny}]"];
-  const flags = ["--listen", host, "--admin", admin, ...rules, ...others];
+  const flags = ["--listen", host, "--admin", admin, "--presence-grpc", presence, ...rules, ...others];
   const server = new Process("serve", "skein", ["serve", ...flags], admin);
   t.after(() => server.stop());
   await server.start();
-  return Object.assign(server, { host });
+  return Object.assign(server, { id: "serve-edge", host, presence });
 }
 
 /** record opens a socket. Its promise ended has all events, and then the close. */

@@ -455,7 +455,7 @@ test("Chromium: EventSource receives each message once through a drain and a kil
     return stopping;
   }, 600_000);
 
-  await fetch(`http://${fleet.edges[0].admin}/drain`, { method: "POST" });
+  await run("skein", ["drain", fleet.edges[0].id, "--presence", fleet.presence[0].grpc]);
   assert.match((await awaits("skein:disconnected", 2))[1].payload.reason, /draining/); // the first reconnect reaches the same edge
   current = 2;
   await awaits("skein:joined", 4);

@@ -64,7 +64,6 @@ func TestAForwardedRequestIsNotLocal(t *testing.T) {
 			{s.HTTP + "/v1/disconnect", `{"user":"ada"}`, 401},
 			{s.Dashboard + "/dashboard/session.json", "", 401},
 			{dev.find(t, `ws://([^/]+)/socket`) + "/dashboard/session.json", "", 401},
-			{s.Admin + "/drain", "{}", 403},
 			{s.Admin + "/debug/pprof/cmdline", "", 403},
 			{s.Admin + "/readyz", "", 200},
 		} {

@@ -23,7 +23,7 @@ type Production struct {
 	edge.Draining
 	settings.Dashboard
 
-	Insecure bool `conf:"insecure" usage:"let other machines reach the API and the dashboard without TLS, and the admin port; the API still needs keys, and the dashboard a login"`
+	Insecure bool `conf:"insecure" usage:"let other machines reach the API and the dashboard without TLS; the API still needs keys, and the dashboard a login"`
 }
 
 // DefaultProduction has no namespaces and no demo. It opens all ports on loopback, at the addresses
@@ -86,9 +86,6 @@ func (c *Production) Validate() error {
 		p.Check(tls || c.Insecure,
 			"%s: %s: other machines would call it without TLS; set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", a.option, a.address)
 	}
-
-	p.Check(!exposed(c.Admin) || c.Insecure,
-		"admin: %s: other machines could read profiles and drain this server without a key; use a loopback address, or set insecure if you trust the network", c.Admin)
 
 	proxied := c.Address != "" && c.URL != ""
 	shared := exposed(c.Address) || proxied

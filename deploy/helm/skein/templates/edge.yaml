@@ -66,9 +66,6 @@ spec:
             - {name: clients, containerPort: {{ include "skein.fixedPort" (list $group "edge" "listen" 4000) }}}
             - {name: admin, containerPort: {{ include $checkedPort (list $group "edge" "admin" 4001) }}}
             - {name: agent, containerPort: {{ include $checkedPort (list $group "edge" "agent" 4002) }}}
-          lifecycle:
-            preStop:
-              httpGet: {path: /drain, port: admin, httpHeaders: [{name: Skein-Drain, value: "true"}]}   # the drain begins before SIGTERM
           {{- include "skein.container" $service | nindent 10 }}
 ---
 {{- end }}

@@ -9,12 +9,12 @@
 //
 // # Drain
 //
-// A drain closes all connections. It starts when the context of Run ends, by an HTTP
-// request, or by a command of an operator. The edge immediately reports that it is not
+// A drain closes all connections. It starts when the context of Run ends,
+// or by a command of an operator. The edge immediately reports that it is not
 // ready. After [Config.Delay], load balancers have noticed this. Then the edge rejects
 // new clients, and closes all connections at a constant rate. Connections with pending
 // requests are last. The drain is complete when the pushes that these connections have left
-// behind are handled, or after [Config.Calls]. A drain by HTTP or by an operator can be
+// behind are handled, or after [Config.Calls]. A drain by an operator can be
 // cancelled, and the edge serves clients again.
 //
 // # Handlers
@@ -126,14 +126,13 @@ type Cause uint8
 
 // The causes.
 const (
-	Stop    Cause = iota // the process stops
-	Request              // HTTP request
-	Order                // command of an operator, received from presence
+	Stop  Cause = iota // the process stops
+	Order              // command of an operator, received from presence
 	causeCount
 )
 
-// String returns the cause for logs and HTTP responses.
-func (c Cause) String() string { return [causeCount]string{"stop", "request", "order"}[c] }
+// String returns the cause for logs.
+func (c Cause) String() string { return [causeCount]string{"stop", "order"}[c] }
 
 // Drain drains one edge. All methods may be called concurrently. Run must be called only
 // once.
@@ -160,9 +159,8 @@ type Drain struct {
 	// mu guards the fields below.
 	mu     sync.Mutex
 	causes [causeCount]bool
-	since  time.Time     // start of the current state, draining or serving
-	drains uint64        // number of drains
-	ended  chan struct{} // closed when the current drain is complete or cancelled
+	since  time.Time // start of the current state, draining or serving
+	drains uint64    // number of drains
 
 	prepared *solo.Process // set by [Drain.Prepare]
 
@@ -185,7 +183,7 @@ type Drain struct {
 
 // New returns the drain of a serving edge. cfg must be valid.
 func New(cfg Config, deps Deps) (*Drain, error) {
-	d := &Drain{cfg: live.Fixed(cfg), deps: deps, wake: make(chan struct{}, 1), since: time.Now(), ended: make(chan struct{})}
+	d := &Drain{cfg: live.Fixed(cfg), deps: deps, wake: make(chan struct{}, 1), since: time.Now()}
 	call := func() time.Duration { return d.cfg().Timeout }
 	d.moves = &line{
 		reason: rebalanced, conns: deps.Conns, end: d.end, admit: d.admitMove, call: call, pause: walkPause, limit: walkTakes,
@@ -227,9 +225,6 @@ func (d *Drain) Set(cause Cause, on bool) {
 		d.since = time.Now()
 		if after {
 			d.drains++
-			d.ended = make(chan struct{})
-		} else {
-			d.endNow()
 		}
 	}
 	d.mu.Unlock()
@@ -244,15 +239,6 @@ func (d *Drain) Set(cause Cause, on bool) {
 	}
 	d.deps.Changed()
 	d.Wake()
-}
-
-// endNow closes ended. The caller holds mu.
-func (d *Drain) endNow() {
-	select {
-	case <-d.ended:
-	default:
-		close(d.ended)
-	}
 }
 
 // forever is the wait of Run if only a wake-up can change something.
@@ -466,22 +452,11 @@ func (d *Drain) sweepAll(now time.Time, cfg Config) *sweep {
 func (d *Drain) finish(left int) {
 	d.empty = true
 	d.deps.Log.Info("drained", "connections", left)
-
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.drain == d.drains { // not if it was cancelled and started again in the meantime
-		d.endNow()
-	}
 }
 
 // lastRequests is an additional wait, because a long-poll client can send requests for a
 // second after the response to its last poll.
 const lastRequests = 2 * time.Second
-
-// budget returns the maximum duration of a drain.
-func (d *Drain) budget() time.Duration {
-	return d.cfg().Delay + d.cfg().longest() + d.cfg().Wait + lastRequests + d.cfg().Calls + time.Second
-}
 
 // Follow makes d read its configuration from a value that can be replaced. Call it before Run.
 func (d *Drain) Follow(cfg live.Value[Config]) { d.cfg = cfg }

@@ -1,8 +1,6 @@
 package drain
 
 import (
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -94,7 +92,7 @@ func TestBusyConnectionsAreLast(t *testing.T) {
 		for _, c := range conns[:1000] {
 			c.set(func(c *conn) { c.busy = true })
 		}
-		e.Set(Request, true)
+		e.Set(Order, true)
 		began := time.Now().Add(minute.Delay)
 		advance(minute.Delay + 16*time.Second)
 		for _, c := range conns[:100] {
@@ -129,19 +127,19 @@ func TestDrainIsCancelled(t *testing.T) {
 		e.add(4000)
 		e.hint(1_000_000, 100)
 		e.Set(Order, true)
-		e.Set(Request, true)
+		e.Set(Stop, true)
 		if draining, since := e.Draining(); !draining || !since.Equal(time.Now()) {
 			t.Errorf("draining %t since %s", draining, since)
 		}
 		advance(10 * time.Second)
 		moved := e.Moved()
-		e.Set(Order, false)
+		e.Set(Stop, false)
 		advance(time.Second)
 		if draining, _ := e.Draining(); !draining || !e.refuses() || e.Moved() != moved {
 			t.Error("the drain ended although one cause is left")
 		}
 		e.hint(moved, 0)
-		e.Set(Request, false)
+		e.Set(Order, false)
 		synctest.Wait()
 		left := e.open()
 		advance(time.Minute)
@@ -166,78 +164,14 @@ func TestDrainIsCancelled(t *testing.T) {
 func TestNewAndUnresponsiveConnections(t *testing.T) {
 	inBubble(t, minute, func(t *testing.T, e *edge) {
 		e.add(1)[0].unresponsive = true
-		began := time.Now()
-		e.Set(Request, true)
+		e.Set(Order, true)
 		time.AfterFunc(minute.Delay+time.Second, func() { e.add(1) })
-		d := e.request(http.MethodPost)
-		if d.Code != http.StatusServiceUnavailable || !strings.Contains(d.Body.String(), `"connections":1,`) {
-			t.Errorf("%d %s", d.Code, d.Body)
-		}
-		if took := time.Since(began); took > e.budget() {
-			t.Errorf("response after %s", took)
+		advance(e.budget())
+		if !e.empty || e.left() != 1 {
+			t.Errorf("complete: %t, with %d connections; want true, with the unresponsive one", e.empty, e.left())
 		}
 		if n := e.open(); n != 0 {
 			t.Errorf("%d open", n)
-		}
-	})
-}
-
-func (e *edge) request(method string, header ...string) *httptest.ResponseRecorder {
-	w, r := httptest.NewRecorder(), httptest.NewRequest(method, "/drain", nil)
-	for _, h := range header {
-		r.Header.Set(h, "x")
-	}
-	e.ServeHTTP(w, r)
-	return w
-}
-
-func TestDrainByHTTP(t *testing.T) {
-	inBubble(t, minute, func(t *testing.T, e *edge) {
-		e.add(100)
-		is := func(w *httptest.ResponseRecorder, status int, body string) {
-			t.Helper()
-			if w.Code != status || strings.TrimSpace(w.Body.String()) != body {
-				t.Errorf("got %d %s, want %d %s", w.Code, w.Body, status, body)
-			}
-		}
-		began := time.Now()
-		is(e.request(http.MethodGet, Header), 200, `{"connections":0,"draining":true,"causes":["request"]}`)
-		if took := time.Since(began); took < minute.Delay+900*time.Millisecond || took > minute.Delay+2*time.Second {
-			t.Errorf("response after %s", took)
-		}
-		began = time.Now()
-		is(e.request(http.MethodPost), 200, `{"connections":0,"draining":true,"causes":["request"]}`)
-		if time.Since(began) != 0 {
-			t.Error("the second request waits")
-		}
-		is(e.request(http.MethodDelete), 200, `{"connections":0,"draining":false,"causes":[]}`)
-		advance(time.Second)
-		e.add(10)
-		response := make(chan *httptest.ResponseRecorder)
-		go func() { response <- e.request(http.MethodPost) }()
-		advance(time.Second)
-		is(e.request(http.MethodDelete), 200, `{"connections":10,"draining":false,"causes":[]}`)
-		is(<-response, 503, `{"connections":10,"draining":false,"causes":[]}`)
-		e.Set(Order, true)
-		is(e.request(http.MethodDelete), 409, `{"connections":10,"draining":true,"causes":["order"]}`)
-	})
-}
-
-func TestDrainRejectsWebPages(t *testing.T) {
-	inBubble(t, Config{}, func(t *testing.T, e *edge) {
-		for _, header := range []string{"Origin", "Sec-Fetch-Site"} {
-			if w := e.request(http.MethodPost, header); w.Code != http.StatusForbidden {
-				t.Errorf("%s: %d", header, w.Code)
-			}
-		}
-		if w := e.request(http.MethodGet); w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), Header) {
-			t.Errorf("a GET without the header: %d %s", w.Code, w.Body)
-		}
-		if w := e.request(http.MethodHead); w.Code != http.StatusMethodNotAllowed {
-			t.Errorf("HEAD: %d", w.Code)
-		}
-		if draining, _ := e.Draining(); draining {
-			t.Error("a rejected request started a drain")
 		}
 	})
 }

@@ -234,6 +234,12 @@ func (e *edge) ends() []*conn {
 	return closed
 }
 
+// budget returns the maximum duration of a drain.
+func (e *edge) budget() time.Duration {
+	c := e.cfg()
+	return c.Delay + c.longest() + c.Wait + lastRequests + c.Calls + time.Second
+}
+
 // advance lets virtual time pass.
 func advance(d time.Duration) {
 	time.Sleep(d) // virtual time

@@ -64,7 +64,7 @@ func TestBusyConnectionGetsTheTimeoutOfItsHandler(t *testing.T) {
 		inBubble(t, Config{Spread: spread, Timeout: c.timeout}, func(t *testing.T, e *edge) {
 			busy, began := e.add(1)[0], time.Now()
 			busy.set(func(c *conn) { c.busy = true })
-			e.Set(Request, true)
+			e.Set(Order, true)
 			advance(c.call)
 			busy.set(func(c *conn) { c.busy = false })
 			advance(spread)
