@@ -197,8 +197,10 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 
 	ignored := src.ignored(opts, file.skipped)
 	warnings := slices.Concat(src.unknownVariables(opts), src.strayCharacters(opts), src.ignoredOptions(ignored))
-	if path != "" && len(file.given)+len(file.skipped) == 0 {
-		warnings = append(warnings, Warning{Option: configFlag, Text: path + " has no options", Fix: "Check that the file is complete.", Minor: true})
+	isEmpty := path != "" && len(file.given)+len(file.skipped)+len(file.problems) == 0
+	empty := Warning{Option: configFlag, Text: path + " has no options", Fix: "Check that the file is complete.", Minor: true}
+	if isEmpty {
+		warnings = append(warnings, empty)
 	}
 	if l, ok := cfg.(warned); ok {
 		found := l.loaded()
@@ -210,6 +212,9 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 	}
 
 	problems = append(problems, lines(cfg.Validate(), opts)...)
+	if isEmpty && len(problems) > 0 { // The other problems are usually the options that the file should have.
+		problems = slices.Insert(problems, 0, empty.String())
+	}
 	return File{path, file.content}, newError(problems, warnings, opts)
 }
 

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -186,6 +187,19 @@ func TestEmptyFileCausesAWarning(t *testing.T) {
 	cfg, err := loadTyped(t, "\n")
 	if w := Warnings(cfg); err != nil || len(w) != 1 || !strings.HasSuffix(w[0].Text, "has no options") {
 		t.Errorf("got %v, %v", w, err)
+	}
+}
+
+func TestErrorNamesAnEmptyFileFirst(t *testing.T) {
+	for text, want := range map[string]bool{
+		"\n": true, "# to do\n": true, "---\n": true, "{}\n": true, "\ufeff\r\n": true,
+		"ratio: 1\n": false, "unknown: 1\n": false, "[\n": false,
+	} {
+		_, err := loadTyped(t, text, "--connect=invalid")
+		bad, ok := errors.AsType[*Error](err)
+		if !ok || strings.Contains(bad.Problems[0], "has no options") != want {
+			t.Errorf("%q: got %v, want that it names the empty file: %t", text, err, want)
+		}
 	}
 }
 
