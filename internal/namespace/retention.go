@@ -1,6 +1,8 @@
 package namespace
 
 import (
+	"errors"
+
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
 )
@@ -48,4 +50,19 @@ func Retain(b channel.Broadcast, r RetentionRequest) Retention {
 		key = r.Sender()
 	}
 	return Retention{Skipped: true, Latest: channel.LatestKey(b.Topic, event, key)}
+}
+
+// CheckPersist returns an error unless the history stores a broadcast with this event as a Supabase client requires.
+func (n *Namespace) CheckPersist(event string, persist phx.Persist) error {
+	switch {
+	case persist == phx.PersistOff:
+		return nil
+	case persist == phx.PersistWithTTL:
+		return errors.New("persist.ttl is not supported; history.ttl of the namespace applies")
+	case !n.History.Enabled():
+		return errors.New("persist is not supported in a namespace without a history")
+	case n.SkipsHistory(event):
+		return errors.New("persist is not supported for an event in skip_history or latest_events")
+	}
+	return nil
 }

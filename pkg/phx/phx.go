@@ -59,6 +59,7 @@ type Message struct {
 	Payload []byte // JSON text, or opaque bytes if Binary; a part of the decoded data
 	Binary  bool   // Payload is opaque
 	Object  bool   // Payload is a JSON object
+	Persist Persist
 
 	// UserEvent is the event of a broadcast with an opaque payload from a [Supabase]
 	// client. Event is always "broadcast" in this case. UserEvent is empty in all other

@@ -23,9 +23,35 @@ const (
 	eventBroadcast Term = `"` + envelopeEvent + `"`
 )
 
+// Persist is the option with which a Supabase client requires that its broadcast is stored.
+type Persist uint8
+
+// The values of [Persist].
+const (
+	PersistOff Persist = iota
+	PersistOn
+	PersistWithTTL
+)
+
+// readPersist reads the metadata of a broadcast, such as {"persist": true} or {"persist": {"ttl": 60}}.
+func readPersist(metadata []byte) Persist {
+	if len(metadata) == 0 || !Valid(metadata) {
+		return PersistOff
+	}
+
+	option := Members(metadata, "persist")[0]
+	switch {
+	case option == nil || Term(option) == Null || string(option) == "false":
+		return PersistOff
+	case Members(option, "ttl")[0] != nil:
+		return PersistWithTTL
+	default:
+		return PersistOn
+	}
+}
+
 // decodeUserPush decodes 3, five lengths of one byte (join_ref, ref, topic, event,
-// metadata), the encoding, these five strings, and the payload. It ignores the metadata,
-// which only controls whether Supabase stores the message.
+// metadata), the encoding, these five strings, and the payload.
 func decodeUserPush(data []byte) (Message, error) {
 	const lengths, strings = 7, 5
 	if len(data) < lengths {
@@ -44,6 +70,7 @@ func decodeUserPush(data []byte) (Message, error) {
 
 	event := m.Event
 	m.Event = eventBroadcast
+	m.Persist = readPersist(tokens[4].raw)
 	switch data[lengths-1] {
 	case opaqueEncoding:
 		m.Payload, m.Binary, m.UserEvent = payload, true, event

@@ -119,6 +119,27 @@ func TestBinaryByVersion(t *testing.T) {
 	}
 }
 
+func TestDecodePersist(t *testing.T) {
+	for metadata, want := range map[string]phx.Persist{
+		``:                       phx.PersistOff,
+		`{"persist":`:            phx.PersistOff,
+		`{"other":true}`:         phx.PersistOff,
+		`{"persist":false}`:      phx.PersistOff,
+		`{"persist":null}`:       phx.PersistOff,
+		`{"persist":true}`:       phx.PersistOn,
+		`{"persist":{}}`:         phx.PersistOn,
+		`{"persist":{"ttl":60}}`: phx.PersistWithTTL,
+	} {
+		for _, encoding := range []string{"\x00", "\x01"} {
+			frame := "\x03\x01\x01\x02\x03" + string(rune(len(metadata))) + encoding + "12rtcur" + metadata + "{}"
+			m, err := phx.Supabase.Decode([]byte(frame), true)
+			if err != nil || m.Persist != want {
+				t.Errorf("%q: got %d and %v, want %d", frame, m.Persist, err, want)
+			}
+		}
+	}
+}
+
 func TestDecodeSupabase(t *testing.T) {
 	const head = "\x03\x01\x01\x02\x03"
 	m, err := phx.Supabase.Decode([]byte(head+"\x00\x01"+"12rtcur"+`{"x":[1]}`), true)

@@ -53,6 +53,7 @@ token_audience: [authenticated]
 namespaces:
   - {topics: "realtime:*", join: open, push: relay}
   - {topics: "realtime:user:{sub}", push: relay}
+  - {topics: "realtime:kept:{sub}", push: relay, history: {size: 10}, skip_history: [typing]}
   - {topics: "realtime:news", join: open, push: deny}
   - {topics: "realtime:listed", join: open, push: relay, presence: {key: claims.sub}}
   - {topics: "realtime:handled", join: handler, push: handler, handler: "${project}"}
@@ -208,7 +209,37 @@ test("what is not supported is refused by name", async () => {
   assert.match((await client.from("messages").select()).error.message, /Database is not supported/);
   assert.match((await client.auth.signInAnonymously()).error.message, /Auth is not supported/);
   assert.match((await client.storage.listBuckets()).error.message, /Storage is not supported/);
-  const channel = await sender("user:ada", { token: user("ada") }, { private: true });
-  await assert.rejects(channel.httpSend("e", {}, { persist: true }), /persist is not supported/);
-  await assert.rejects(channel.httpSend("e", {}, { persist: { ttl: 60 } }), /persist.ttl is not supported/);
+});
+
+test("a broadcast with persist succeeds only if the history stores it as requested", async () => {
+  const client = await connect({ token: user("ada") });
+  await client.realtime.setAuth();
+  const open = async (name, broadcast) => {
+    const channel = client.channel(name, { config: { private: true, broadcast: { self: true, ...broadcast } } });
+    const events = [];
+    channel.on("broadcast", { event: "*" }, ({ event }) => events.push(event)).subscribe();
+    await eventually("the join", () => channel.state === "joined");
+    return { channel, events };
+  };
+  const plain = await open("user:ada", { ack: true });
+  const kept = await open("kept:ada", { ack: true });
+
+  for (const [{ channel }, event, persist, reason] of [
+    [plain, "e", true, /without a history/],
+    [kept, "e", { ttl: 60 }, /persist.ttl is not supported/],
+    [kept, "typing", true, /skip_history/],
+  ]) {
+    await assert.rejects(channel.httpSend(event, {}, { persist }), reason);
+    for (const payload of [{}, new ArrayBuffer(1)]) {
+      assert.equal(await channel.send({ type: "broadcast", event, payload, persist }), "error", String(reason));
+    }
+  }
+  assert.equal(await kept.channel.send({ type: "broadcast", event: "stored", payload: {}, persist: true }), "ok");
+  assert.deepEqual([plain.events, kept.events], [[], ["stored"]]);
+
+  // Without ack, the library reports "ok" whatever happens, so a refusal would lose the message in silence.
+  await client.removeChannel(plain.channel);
+  const quiet = await open("user:ada", {});
+  await quiet.channel.send({ type: "broadcast", event: "live", payload: {}, persist: true });
+  await eventually("the broadcast", () => quiet.events.includes("live"));
 });

@@ -159,6 +159,14 @@ func (d Supabase) Push(ns *namespace.Namespace, o protocol.Options, event string
 			r.Err = rights.Error("a broadcast needs a string as event, and neither meta nor ids")
 		}
 	}
+
+	// Without ack, the sender would not learn of a refusal, so its broadcast is at least delivered.
+	if r.Err == nil && m.Persist != phx.PersistOff && o.Ack {
+		name := phx.SupabaseEvent(channel.Broadcast{Event: r.Event, Payload: m.Payload, Binary: m.Binary})
+		if err := ns.CheckPersist(name, m.Persist); err != nil {
+			r.Err = rights.Error(err.Error())
+		}
+	}
 	return r
 }
 

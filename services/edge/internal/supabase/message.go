@@ -32,6 +32,18 @@ type message struct {
 	Persist bool            `json:"persist"`
 
 	binary bool // the payload is not JSON
+	hasTTL bool // persist has one
+}
+
+func (m *message) persist() phx.Persist {
+	switch {
+	case m.hasTTL:
+		return phx.PersistWithTTL
+	case m.Persist:
+		return phx.PersistOn
+	default:
+		return phx.PersistOff
+	}
 }
 
 func (m *message) topic() string { return namespace.SupabasePrefix + m.Name }
@@ -126,9 +138,7 @@ func parseSingle(r *http.Request, body []byte) ([]message, error) {
 	if err != nil { // a private broadcast must not become public
 		return nil, err
 	}
-	if query.Has("persist[ttl]") {
-		return nil, errors.New("persist.ttl is not supported; history.ttl of the namespace applies")
-	}
+	m.hasTTL = query.Has("persist[ttl]")
 	for name, to := range map[string]*bool{"private": &m.Private, "persist": &m.Persist} {
 		*to, err = strconv.ParseBool(query.Get(name))
 		if err != nil && query.Has(name) {
@@ -139,7 +149,8 @@ func parseSingle(r *http.Request, body []byte) ([]message, error) {
 }
 
 func (m *message) validate(names *namespace.Set) error {
-	switch ns := names.Of(m.topic()); {
+	ns := names.Of(m.topic())
+	switch {
 	case m.Name == "" || m.Event == "":
 		return errors.New("topic and event are required")
 	case len(m.topic()) > math.MaxUint8 || len(m.Event) > math.MaxUint8 || !utf8.ValidString(m.Name) || !utf8.ValidString(m.Event):
@@ -148,12 +159,10 @@ func (m *message) validate(names *namespace.Set) error {
 		return fmt.Errorf("unmatched topic: no namespace for Supabase clients contains %q", m.topic())
 	case !m.binary && !phx.Valid(m.Payload):
 		return payloadError(m.Payload)
-	case m.Persist && !ns.History.Enabled():
-		return errors.New("persist is not supported in a namespace without a history")
-	case m.binary:
+	case m.binary && channel.ValidateEvent(m.Event) != nil:
 		return channel.ValidateEvent(m.Event)
 	}
-	return nil
+	return ns.CheckPersist(m.Event, m.persist())
 }
 
 // payloadError explains why a client must not send a payload.
