@@ -115,7 +115,7 @@ var elsewhere = []struct {
 	{ref{"docs/rotate-secrets.md", "mkdir new-certs"}, "tests/e2e/rotation_test.go", "TestRulesAndSecretsChangeUnderTraffic"},
 	{ref{"docs/rotate-secrets.md", "skein keys rotate"}, "tests/e2e/rotation_test.go", "TestRulesAndSecretsChangeUnderTraffic"},
 	{ref{"docs/handlers.md", "curl -sI"}, "tests/docs/keep_alive_test.go", "TestCheckOfKeepAlivePrintsTheTimeout"},
-	{ref{"docs/message-queues.md", "NATS_URL"}, "tests/e2e/phoenixjs_test.go", "TestPhoenixJS"},
+	{ref{"examples/jetstream-consumer/README.md", "npm ci"}, "tests/e2e/phoenixjs_test.go", "TestPhoenixJS"},
 	{ref{"docs/server-sent-events.md", "curl -N"}, "tests/e2e/phoenixjs_test.go", "TestPhoenixJS"},
 	{ref{"docs/security.md", "mkdir -p certs"}, "tests/e2e/security_docs_test.go", "TestCommandsOfTheSecurityPage"},
 	{ref{"docs/grpc-handlers.md", "mkdir -p handler-certs"}, "tests/e2e/handler_tls_test.go", "TestTLSForOneHandler"},

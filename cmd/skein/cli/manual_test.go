@@ -42,8 +42,8 @@ func guides(t *testing.T) map[string]string {
 func documentedYAML(t *testing.T) map[string][]string {
 	t.Helper()
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```")
-	// tests/deploy, tests/balancer and tests/compose check these, except the last two, which configure Bento and Vector.
-	foreign := regexp.MustCompile(`^ *(settings:|edgeGroups:|(presence|rules|http|httpRoute|ingress|services|input|sources):\n)`)
+	// tests/deploy, tests/balancer and tests/compose check these.
+	foreign := regexp.MustCompile(`^ *(settings:|edgeGroups:|(presence|rules|http|httpRoute|ingress|services):\n)`)
 	found := map[string][]string{}
 	for page, text := range guides(t) {
 		for _, block := range blocks.FindAllStringSubmatch(text, -1) {

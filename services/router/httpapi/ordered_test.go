@@ -88,7 +88,6 @@ func TestOrderedBodies(t *testing.T) {
 	}
 }
 
-// Bento and Vector compress nothing by default.
 func TestOrderedRejectsCompressedBodies(t *testing.T) {
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)

@@ -1,4 +1,4 @@
-// Runs the consumer of docs/message-queues.md against NATS JetStream, and breaks everything around it. The tests share
+// Runs examples/jetstream-consumer against NATS JetStream, and breaks everything around it. The tests share
 // one stream, and each ends when the client has all its messages once and in order.
 
 import assert from "node:assert/strict";

@@ -1,27 +1,21 @@
-// The stage of message-queues.test.mjs: NATS, the consumer of the guide, two routers with Redis, and a client.
+// The stage of message-queues.test.mjs: NATS, examples/jetstream-consumer, two routers with Redis, and a client.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { symlinkSync, writeFileSync } from "node:fs";
 import http from "node:http";
-import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import * as phoenix from "phoenix";
 import { resume } from "../../../clients/js/index.js";
-import { blocks } from "../lib/blocks.mjs";
 import { Client, Member } from "../lib/client.mjs";
 import { Fleet, host } from "../lib/fleet.mjs";
 import { startNats } from "../lib/nats.mjs";
 import { startRedis } from "../lib/redis.mjs";
-import { scratch } from "../lib/scratch.mjs";
 import { eventually } from "../lib/wait.mjs";
+import { spawnConsumer } from "./queue-consumer.mjs";
 
-const page = "docs/message-queues.md";
 const topics = 50;
 const key = randomBytes(24).toString("hex");
 const hash = createHash("sha256").update(key).digest("hex");
@@ -109,17 +103,8 @@ export class Scene {
     return `http://${host}:${server.address().port}`;
   }
 
-  /** startConsumer runs the program and the command of the guide, with the addresses of this scene. */
   startConsumer() {
-    const cwd = scratch("consumer");
-    writeFileSync(path.join(cwd, "consumer.mjs"), blocks(page, "js")[0]);
-    symlinkSync(fileURLToPath(new URL("../node_modules", import.meta.url)), path.join(cwd, "node_modules"));
-
-    const command = blocks(page, "sh")[0]
-      .replace("127.0.0.1:4222", this.nats.address)
-      .replace("http://127.0.0.1:5002", this.urls.join());
-    const env = { ...process.env, SKEIN_API_KEY: key };
-    this.#consumer = spawn("sh", ["-c", `exec env ${command}`], { cwd, env, stdio: ["ignore", "ignore", "pipe"] });
+    this.#consumer = spawnConsumer(this.nats.address, this.urls, { SKEIN_API_KEY: key });
     this.#consumer.stderr.on("data", (data) => (this.output += data));
   }
 
