@@ -47,6 +47,22 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
+func TestServicesDeclareTheProtocolOfTheRoute(t *testing.T) {
+	t.Parallel()
+	const declaration = `"appProtocol":"kubernetes.io/ws"`
+
+	for field, want := range map[string]bool{"": false, "appProtocol: kubernetes.io/ws": true} {
+		values := "haproxy: {enabled: true}\nhttpRoute: {enabled: true, parentRefs: [{name: public}], " + field + "}"
+		all := objects(t, helm(t, "template", "deploy/helm/skein", "--no-hooks", "--values", yamlFile(t, values)))
+		for _, name := range []string{"Service skein-edge", "Service skein-haproxy"} {
+			text, err := json.Marshal(all[name])
+			if err != nil || strings.Contains(string(text), declaration) != want {
+				t.Errorf("%s\ngives %s (%v)\nwant %s: %t", values, text, err, declaration, want)
+			}
+		}
+	}
+}
+
 func TestRoutesThatCannotWorkAreRefused(t *testing.T) {
 	t.Parallel()
 	const ingress = "ingress: {enabled: true}\n"

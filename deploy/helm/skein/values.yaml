@@ -131,6 +131,7 @@ httpRoute:
   hostnames: []         # default: all that the Gateway's listener accepts
   paths: [/]            # prefixes; [/socket] lets your app have the rest of the host
   requestTimeout: 0s    # 0s is no limit, which streams need; "" omits the field for a Gateway that rejects it
+  appProtocol: ""       # of the route's Service; kgateway needs kubernetes.io/ws to allow WebSockets
   annotations: {}
 
 # The same as an Ingress.

@@ -202,3 +202,9 @@ spec:
     - {name: gossip-tcp, port: 7946, targetPort: gossip-tcp}
     - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
 {{- end }}
+
+{{/* The port of a Service for clients, to which a route can lead. */}}
+{{- define "skein.clientsPort" -}}
+{{- $protocol := dig "appProtocol" "" (.Values.httpRoute | default dict) -}}
+{name: clients, port: 80, targetPort: clients{{ with $protocol }}, appProtocol: {{ toJson . }}{{ end }}}
+{{- end }}

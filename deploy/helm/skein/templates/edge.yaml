@@ -83,7 +83,7 @@ spec:
   type: {{ $edge.service.type }}
   selector: {app.kubernetes.io/name: skein-edge}
   ports:
-    - {name: clients, port: 80, targetPort: clients}
+    - {{ include "skein.clientsPort" $ }}
 ---
 # The addresses of all ready edges, for HAProxy's server-template.
 apiVersion: v1

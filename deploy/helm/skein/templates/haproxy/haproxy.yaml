@@ -93,7 +93,7 @@ spec:
   type: {{ $haproxy.service.type }}
   selector: {app.kubernetes.io/name: skein-haproxy}
   ports:
-    - {name: clients, port: 80, targetPort: clients}
+    - {{ include "skein.clientsPort" $ }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
