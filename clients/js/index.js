@@ -5402,10 +5402,88 @@ var ChannelState = class {
   }
 };
 
+// src/transport/phoenix-hooks.js
+var socketParts = [
+  "channels",
+  "clearHeartbeats",
+  "closeWasClean",
+  "connectClock",
+  "decode",
+  "defaultEncoder",
+  "encode",
+  "endPointURL",
+  "onConnClose",
+  "onConnOpen",
+  "params",
+  "reconnectTimer",
+  "remove",
+  "replaceTransport",
+  "resetHeartbeat",
+  "sendBuffer",
+  "stateChangeCallbacks",
+  "teardown"
+];
+var channelParts = [
+  "bindings",
+  "joinPush",
+  "joinRef",
+  "joinedOnce",
+  "params",
+  "rejoin",
+  "rejoinTimer",
+  "state",
+  "trigger"
+];
+function unsupportedError(part) {
+  const problem = `this phoenix.js does not use "${part}" as @skein-mesh/client expects, so the client sends nothing`;
+  const remedy = "update @skein-mesh/client, install an earlier phoenix, or give SkeinClient a URL";
+  return Object.assign(new Error(`${problem}; ${remedy}`), { name: "UnsupportedPhoenixError" });
+}
+function requireParts(object, parts) {
+  const missing = parts.find((part) => !(part in object));
+  if (missing) throw unsupportedError(missing);
+}
+var HookCheck = class {
+  constructor(onFailure) {
+    this.onFailure = onFailure;
+    this.runs = /* @__PURE__ */ new Map();
+    this.error = null;
+  }
+  ran(hook) {
+    this.runs.set(hook, (this.runs.get(hook) ?? 0) + 1);
+  }
+  confirm(...hooks) {
+    for (const hook of hooks) {
+      const runs = this.runs.get(hook) ?? 0;
+      if (runs === 0) this.fail(hook);
+      else this.runs.set(hook, runs - 1);
+    }
+    return this.error === null;
+  }
+  fail(hook) {
+    if (this.error) return;
+    this.error = unsupportedError(hook);
+    this.onFailure(this.error);
+  }
+};
+function keepHooked(object, name, hookAround) {
+  let latest;
+  const set = (method) => {
+    const hooked = hookAround(method);
+    const entry = (...args) => Object(entry === latest ? hooked : method).apply(object, args);
+    latest = entry;
+  };
+  set(object[name]);
+  Object.defineProperty(object, name, { configurable: true, enumerable: true, get: () => latest, set });
+}
+
 // src/transport/phoenix-channel.js
 var PhoenixChannel = class {
-  constructor(connection, channel) {
+  constructor(connection, channel, hooks) {
+    requireParts(channel, channelParts);
+    requireParts(channel.joinPush, ["payload", "recHooks"]);
     this.channel = channel;
+    this.hooks = hooks;
     this.wasClosed = false;
     this.exceptions = 0;
     this.reader = null;
@@ -5426,23 +5504,35 @@ var PhoenixChannel = class {
     return state === "joined" || state === "joining" ? state : "waiting";
   }
   hookJoins() {
-    const { channel, state } = this;
+    const { channel, state, hooks } = this;
     const { joinPush, rejoin } = channel;
-    const { payload } = joinPush;
-    joinPush.payload = () => ({ ...payload.call(joinPush), ...state.joinParams() });
+    const inheritedJoin = this.joinRef;
+    keepHooked(joinPush, "payload", (payload) => () => {
+      hooks.ran("joinPush.payload");
+      return { ...payload.call(joinPush), ...state.joinParams() };
+    });
     for (const hook of joinPush.recHooks) hook.callback = this.guard(hook.callback);
-    joinPush.receive("ok", (reply) => state.joined(reply));
+    joinPush.receive("ok", (reply) => {
+      const isSound = this.joinRef === inheritedJoin || this.confirmJoin();
+      if (isSound) state.joined(reply);
+    });
     joinPush.receive("timeout", () => state.joinTimedOut());
     channel.rejoinTimer.scheduleTimeout = () => state.pause();
     channel.rejoin = (timeout = channel.timeout) => {
+      hooks.ran("rejoin");
       channel.rejoinTimer.reset();
       if (state.beginJoin()) rejoin.call(channel, state.timeLimit.limit(timeout));
       else if (!this.wasClosed) channel.state = "errored";
     };
-    channel.onClose((payload2) => {
+    channel.onClose((payload) => {
       this.wasClosed = true;
-      state.closed(payload2);
+      state.closed(payload);
     });
+  }
+  confirmJoin() {
+    const { hooks } = this;
+    if (!hooks.runs.get("decode")) hooks.fail("decode");
+    return hooks.confirm("rejoin", "joinPush.payload", "encode", "trigger");
   }
   hookFrames() {
     const { channel, state } = this;
@@ -5455,6 +5545,7 @@ var PhoenixChannel = class {
       const { reader, exceptions } = this;
       const before = reader?.cursor ?? null;
       const frame = { topic: channel.topic, event, payload, ref, join_ref: joinRef };
+      if (event === "phx_reply" && ref === this.joinRef) this.hooks.ran("trigger");
       if (!state.receive(frame)) return;
       trigger(event, payload, ref, joinRef);
       if (this.exceptions > exceptions && isMessage(frame)) reader?.failed(before);
@@ -5674,6 +5765,7 @@ var adoptSocket = (socket) => wireOf(socket, (original) => new PhoenixSocket(ori
 var adoptChannel = (channel) => adoptSocket(channel.socket).adopt(channel);
 var PhoenixSocket = class {
   constructor(socket) {
+    requireParts(socket, socketParts);
     const { connect, onConnClose, replaceTransport } = socket;
     this.socket = socket;
     this.timing = socket;
@@ -5682,10 +5774,15 @@ var PhoenixSocket = class {
     this.watched = null;
     this.announced = null;
     this.connection = new Connection(this);
+    this.hooks = new HookCheck((error) => this.halt(error));
+    this.handshakeHooks = ["endPointURL"];
+    this.confirmed = socket.conn;
+    this.tokenReport = null;
     this.hookCommands();
     this.hookEvents();
     this.guardListeners();
     this.takeOver();
+    soon(() => this.checkHooks());
   }
   get polls() {
     return Boolean(this.socket.conn?.skipHeartbeat);
@@ -5745,25 +5842,35 @@ var PhoenixSocket = class {
       socket.channels = others;
     };
     socket.push = socket.push.bind(socket);
-    socket.endPointURL = () => [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
+    socket.endPointURL = () => {
+      this.hooks.ran("endPointURL");
+      return [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
+    };
     socket.reconnectTimer.scheduleTimeout = () => {
     };
     socket.resetHeartbeat = () => {
     };
   }
   hookEvents() {
-    const { socket, connection } = this;
-    const { decode, encode, onConnOpen, transportConnect } = socket;
+    const { socket, connection, hooks } = this;
+    const { onConnOpen, transportConnect } = socket;
     socket.transportConnect = () => {
       if (connection.connector.state === "closed") return;
       connection.expectOpen();
       transportConnect.call(socket);
       this.watchPolls(socket.conn);
     };
-    socket.onConnOpen = () => connection.opened(() => onConnOpen.call(socket));
-    socket.decode = (data, callback) => {
-      return decode.call(socket, data, (frame) => connection.receive(frame, data) && callback(frame));
+    socket.onConnOpen = () => {
+      hooks.ran("onConnOpen");
+      const isSound = this.confirmHandshake();
+      if (isSound) connection.opened(() => onConnOpen.call(socket));
     };
+    keepHooked(socket, "decode", (decode) => (data, callback) => decode.call(socket, data, (frame) => {
+      const mayPass = connection.receive(frame, data);
+      if (!mayPass) return;
+      hooks.ran("decode");
+      callback(frame);
+    }));
     socket.onConnClose = (event) => {
       if (event?.code === closeForbidden) {
         for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
@@ -5772,12 +5879,37 @@ var PhoenixSocket = class {
       socket.closeWasClean = true;
       clearTimeout(socket.fallbackTimer);
       connection.closed(event ?? {});
-      this.stock.onConnClose.call(socket, event);
+      this.announceClose(event);
     };
-    socket.encode = (message, callback) => encode.call(socket, message, (data) => {
-      connection.sizes.written(message.ref, data);
+    keepHooked(socket, "encode", (encode) => (frame, callback) => encode.call(socket, frame, (data) => {
+      if (frame.event === "phx_join") hooks.ran("encode");
+      connection.sizes.written(frame.ref, data);
       return callback(data);
-    });
+    }));
+  }
+  checkHooks() {
+    const { socket, hooks } = this;
+    socket.onOpen(() => hooks.confirm("onConnOpen"));
+    socket.onMessage(() => hooks.confirm("decode"));
+    socket.onClose(() => hooks.confirm("onConnClose"));
+  }
+  confirmHandshake() {
+    const { socket: { conn }, hooks } = this;
+    if (!conn) hooks.fail("conn");
+    if (this.polls && conn !== this.watched) hooks.fail("ajax");
+    const expected = conn === this.confirmed ? [] : this.handshakeHooks;
+    this.confirmed = conn;
+    return hooks.confirm(...expected);
+  }
+  halt(error) {
+    const { connection, tokenReport } = this;
+    const ofChannels = [...connection.channels].map((channel) => channel.reporterOf({}));
+    connection.disconnect();
+    for (const report of /* @__PURE__ */ new Set([connection.report, tokenReport, ...ofChannels])) report?.(error);
+  }
+  announceClose(event) {
+    this.hooks.ran("onConnClose");
+    this.stock.onConnClose.call(this.socket, event);
   }
   guardListeners() {
     const { socket, connection } = this;
@@ -5792,7 +5924,7 @@ var PhoenixSocket = class {
     }
   }
   adopt(channel) {
-    return wireOf(channel, (original) => new PhoenixChannel(this.connection, original));
+    return wireOf(channel, (original) => new PhoenixChannel(this.connection, original, this.hooks));
   }
   channel(topic, params) {
     return this.adopt(this.socket.channel(topic, params)).state;
@@ -5801,10 +5933,16 @@ var PhoenixSocket = class {
     const { authToken } = this.socket;
     return String((typeof authToken === "function" ? authToken() : authToken) || credentialsIn(this.socket.params()));
   }
-  useToken(current, param) {
+  useToken(token, param) {
     const { socket } = this;
     if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
-    if (!param && "authToken" in socket) {
+    const hook = !param && "authToken" in socket ? "authToken" : "params";
+    const current = () => {
+      this.hooks.ran(hook);
+      return token();
+    };
+    this.handshakeHooks.push(hook);
+    if (hook === "authToken") {
       socket.authToken = Object.assign(() => current(), { toString: current });
     } else {
       this.addParams(() => ({ [param ?? "token"]: current() }));
@@ -5817,7 +5955,8 @@ var PhoenixSocket = class {
     socket.params = () => ({ ...params(), ...further() });
   }
   dial() {
-    const { socket } = this;
+    const { socket, hooks } = this;
+    if (hooks.error) return this.halt(hooks.error);
     this.hangUp();
     if (socket.primaryPassedHealthCheck) socket.transport = this.primary;
     this.stock.connect.call(socket);
@@ -5834,7 +5973,7 @@ var PhoenixSocket = class {
     if (conn) closeQuietly(conn, code === closeRestart ? closeNormal : code, reason);
     stock.replaceTransport.call(socket, socket.transport);
     socket.sendBuffer = sendBuffer;
-    if (conn && conn !== this.announced) stock.onConnClose.call(socket, { code, reason, wasClean: true });
+    if (conn && conn !== this.announced) this.announceClose({ code, reason, wasClean: true });
   }
   makeRef() {
     return this.socket.makeRef();
@@ -5857,7 +5996,12 @@ var PhoenixSocket = class {
       if (current()) this.connection.drop({ reason: "invalid response" });
       this.connection.report(error);
     };
-    conn.ajax = (method, headers, body, onTimeout, callback) => {
+    conn.ajax = (method, ...args) => {
+      const [onTimeout, callback] = (
+        args.filter((arg) => typeof arg === "function")
+      );
+      const isKnown = typeof method === "string" && onTimeout?.length === 0 && callback?.length === 1;
+      if (!isKnown) return this.hooks.fail("ajax");
       const { isOpen, readTimeout } = this.connection;
       const usual = this.socket.longpollerTimeout;
       conn.timeout = isOpen ? readTimeout.timeLimit.limit(usual) : usual;
@@ -5876,7 +6020,8 @@ var PhoenixSocket = class {
         if (response?.status === 403 && response.reason) this.connection.identity.refused(response.reason);
       };
       try {
-        ajax.call(conn, method, headers, body, timedOut, responded);
+        const hooked = args.map((arg) => arg === onTimeout ? timedOut : arg === callback ? responded : arg);
+        ajax.call(conn, method, ...hooked);
       } catch (error) {
         const text = `long-poll: ${Object(error).name}; check the URL and the token for invalid characters`;
         this.connection.report(new TypeError(text));
@@ -6573,8 +6718,10 @@ function persist(channel, store, options = {}) {
 function authenticate(socket, getToken, options = {}) {
   const { param, onError } = options;
   warnOfUnknown("authenticate", options);
-  const { identity } = adoptSocket(socket).connection;
-  const tokens = identity.useTokens(getToken, { caller: "authenticate", param, report: reporter(onError) });
+  const wire = adoptSocket(socket);
+  const report = reporter(onError);
+  const tokens = wire.connection.identity.useTokens(getToken, { caller: "authenticate", param, report });
+  if (onError) wire.tokenReport = report;
   return { refresh: () => tokens.refresh() };
 }
 function identify(socket, getUser) {

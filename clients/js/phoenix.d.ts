@@ -46,7 +46,7 @@ export interface Transport {
   send(data: string | ArrayBuffer): void;
   close(code: number, reason: string): void;
   /** Only long-poll has it. */
-  ajax?(method: string, headers: unknown, body: unknown, onTimeout: () => void, callback: (response: PollResponse | null) => void): void;
+  ajax?(method: string, ...args: unknown[]): void;
 }
 
 export interface Channel {

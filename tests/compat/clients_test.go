@@ -40,9 +40,9 @@ func TestMovesCostNoMoreThanInTheRelease(t *testing.T) {
 // driver is the command with which the conformance suite runs today's JavaScript client.
 const driver = "node drivers/js.mjs"
 
-// releasedDriver returns the [driver] for the client of a release.
+// releasedDriver returns the [driver] for the client of a release, with the newest phoenix.js that it works with.
 func releasedDriver(released string) string {
-	return driver + " '" + filepath.Dir(released) + "/clients/js/index.js'"
+	return "SKEIN_PHOENIX=phoenix-1.8.17 " + driver + " '" + filepath.Dir(released) + "/clients/js/index.js'"
 }
 
 // clientSuite runs a script of tests/clients with the servers of a folder.

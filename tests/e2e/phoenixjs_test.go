@@ -13,7 +13,7 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// TestPhoenixJS runs the tests of tests/phoenixjs in Node. They use four versions of the
+// TestPhoenixJS runs the tests of tests/phoenixjs in Node. They use five versions of the
 // npm package phoenix, realtime-js, pages in a browser, and clients/node. Each file starts
 // its own fleet.
 func TestPhoenixJS(t *testing.T) {

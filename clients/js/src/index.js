@@ -109,8 +109,10 @@ export function persist(channel, store, options = {}) {
 export function authenticate(socket, getToken, options = {}) {
   const { param, onError } = options;
   warnOfUnknown("authenticate", options);
-  const { identity } = adoptSocket(socket).connection;
-  const tokens = identity.useTokens(getToken, { caller: "authenticate", param, report: reporter(onError) });
+  const wire = adoptSocket(socket);
+  const report = reporter(onError);
+  const tokens = wire.connection.identity.useTokens(getToken, { caller: "authenticate", param, report });
+  if (onError) wire.tokenReport = report;
   return { refresh: () => tokens.refresh() };
 }
 

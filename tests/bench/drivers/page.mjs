@@ -10,7 +10,7 @@ import { serve, timed } from "./commands.mjs";
 
 const require = createRequire(new URL("../../phoenixjs/", import.meta.url));
 const WebSocket = require("ws");
-const phoenix = require("phoenix");
+const phoenix = require("phoenix-1.8.17"); // the client of the last release works with no later one
 
 const [source, app, api] = process.argv.slice(2);
 const { SkeinClient, follow, resume } = await import(pathToFileURL(path.join(source, "clients/js/index.js")));

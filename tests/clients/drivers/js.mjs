@@ -1,6 +1,7 @@
 // The driver of @skein-mesh/client: of SkeinClient for an app with "shared", and otherwise of the
 // functions for phoenix.js. Its arguments can name another file of the package, and a version of
 // phoenix.js in tests/phoenixjs, which SkeinClient then uses too: node js.mjs [FILE [phoenix-1.7.14]].
+// The variable SKEIN_PHOENIX names such a version only for the apps that need phoenix.js anyway.
 
 import { setMaxListeners } from "node:events";
 import { createRequire } from "node:module";
@@ -16,7 +17,7 @@ globalThis.document = Object.assign(new EventTarget(), { visibilityState: "visib
 globalThis.window = Object.assign(new EventTarget(), { document });
 globalThis.XMLHttpRequest = require("xhr2");
 console.log = console.error = () => {}; // the suite causes these errors
-const { LongPoll, Presence, Socket } = require(version ?? "phoenix");
+const { LongPoll, Presence, Socket } = require(version ?? process.env.SKEIN_PHOENIX ?? "phoenix");
 const { SkeinClient, authenticate, backoff, identify, persist, resume, send } = await import(file ? pathToFileURL(file) : "../../../clients/js/index.js");
 
 const print = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { authenticate, persist, resume, send } from "../../../clients/js/src/index.js";
 import { Storage } from "../../../clients/js/src/testing/scripted-app.mjs";
 import { Edge, secondsOf, secondsUntil } from "../../../clients/js/src/testing/scripted-edge.mjs";
-import { versions } from "../lib/client.mjs";
+import { newest, versions } from "../lib/client.mjs";
 
 for (const [version, phoenix] of Object.entries(versions)) {
   test(`${version}: a token from the time between two logins does not connect`, async (t) => {
@@ -45,7 +45,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
   });
 }
 
-const phoenix = versions["1.8.17"];
+const phoenix = newest;
 
 test("resume tells whether its state is loaded", async (t) => {
   const error = new Error("404");

@@ -8,7 +8,7 @@ import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
 import { SkeinClient, backoff, follow } from "../../../clients/js/index.js";
 import { Browser } from "../lib/browser.mjs";
-import { versions } from "../lib/client.mjs";
+import { newest, versions } from "../lib/client.mjs";
 import { Fleet, Process, addresses, run } from "../lib/fleet.mjs";
 import { Proxy } from "../lib/proxy.mjs";
 import { eventually } from "../lib/wait.mjs";
@@ -105,7 +105,7 @@ test("each kind of client returns at once, and misses nothing", async (t) => {
     t.after(() => client.close());
     return joinFeed(client, target.onClose && target);
   };
-  const { LongPoll, Socket } = versions["1.8.17"];
+  const { LongPoll, Socket } = newest;
   const sockets = Object.values(versions).map((phoenix) => {
     return open(new phoenix.Socket(proxy.socket, { ...backoff, transport: WebSocket }));
   });
@@ -143,7 +143,7 @@ test("a Socket keeps the pause of its own reconnectAfterMs", async (t) => {
     return new WebSocket(url);
   }
   const options = { transport, reconnectAfterMs: () => 600_000 };
-  const client = new SkeinClient(new versions["1.8.17"].Socket(edge.socket, options));
+  const client = new SkeinClient(new newest.Socket(edge.socket, options));
   t.after(() => client.close());
   const seen = joinFeed(client);
   await eventually("the join", () => seen.length > 0);

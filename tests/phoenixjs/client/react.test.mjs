@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import React, { createElement as h, StrictMode, useEffect, useRef, useState } from "react";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest, versions } from "../lib/client.mjs";
 import { Fleet } from "../lib/fleet.mjs";
 import { createRoot, flushSync, hydrateRoot, renderToString, useChannel, usePresence } from "../react.mjs";
 import { eventually } from "../lib/wait.mjs";
@@ -42,7 +42,7 @@ class Page {
   frames = [];
   container = document.createElement("div");
 
-  constructor(t, phoenix = versions["1.8.17"]) {
+  constructor(t, phoenix = newest) {
     const client = new Client(phoenix, fleet.edges[0].socket, { reconnectAfterMs: () => 10 });
     const { socket } = client;
     const { push } = socket;

@@ -2,17 +2,23 @@
 // and records all events.
 
 import WebSocket from "ws";
+import manifest from "../node_modules/phoenix/package.json" with { type: "json" };
 import { eventually, timeout, within } from "./wait.mjs";
 
 // Version 1.7 needs this global object for long-poll.
 globalThis.self ??= globalThis;
+
+/** newest is the release that a new user installs. */
+export const newest = await import("phoenix");
+export const newestVersion = manifest.version;
 
 /** versions of the npm package under test. */
 export const versions = {
   "1.7.14": await import("phoenix-1.7.14"),
   "1.8.12": await import("phoenix-1.8.12"),
   "1.8.16": await import("phoenix-1.8.16"),
-  "1.8.17": await import("phoenix"),
+  "1.8.17": await import("phoenix-1.8.17"),
+  [newestVersion]: newest,
 };
 
 /** Client is one socket. */

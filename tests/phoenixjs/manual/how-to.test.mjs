@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import WebSocket from "ws";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest } from "../lib/client.mjs";
 import { Fleet } from "../lib/fleet.mjs";
 import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
@@ -40,7 +40,7 @@ after(() => fleet.stop());
  */
 function connect(t, sub) {
   const options = { transport: WebSocket, params: { token: sign({ sub }) } };
-  const client = new Client(versions["1.8.17"], fleet.edges[0].socket, options);
+  const client = new Client(newest, fleet.edges[0].socket, options);
   t.after(() => client.close());
   return client;
 }

@@ -7,13 +7,13 @@ import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest } from "../lib/client.mjs";
 import { Fleet, run } from "../lib/fleet.mjs";
 import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 globalThis.XMLHttpRequest = XMLHttpRequest;
-const phoenix = versions["1.8.17"];
+const phoenix = newest;
 
 const manual = readFileSync(new URL("../../../docs/tenants.md", import.meta.url), "utf8");
 const [rules, turns, , devices] = [...manual.matchAll(/```yaml\n(.*?)```/gs)].map(([, text]) => text);

@@ -11,7 +11,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { send } from "../../../clients/js/index.js";
 import { Browser, checkScreens, checkTabOrder } from "../lib/browser.mjs";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest } from "../lib/client.mjs";
 import { addresses, binaries, Fleet, run } from "../lib/fleet.mjs";
 import { Proxy } from "../lib/proxy.mjs";
 import { startRedis } from "../lib/redis.mjs";
@@ -125,7 +125,7 @@ describe("the workspace, started by its command", () => {
   });
 
   test("the server stores a repeated push once, and rejects invalid ones", async (t) => {
-    const client = new Client(versions["1.8.17"], `ws://${edge}/socket`, { params: { name: "Bob" } });
+    const client = new Client(newest, `ws://${edge}/socket`, { params: { name: "Bob" } });
     t.after(() => client.socket.disconnect());
     const { channel } = await client.join("chat");
     for (const text of ["Once is enough.", "Once is enough.", "Goodbye."]) await send(channel, "say", { text }, { key: text });

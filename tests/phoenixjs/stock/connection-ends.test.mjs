@@ -6,13 +6,13 @@ import http from "node:http";
 import { after, before, describe, test } from "node:test";
 import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest, newestVersion, versions } from "../lib/client.mjs";
 import { Fleet, host, run } from "../lib/fleet.mjs";
 import { Proxy } from "../lib/proxy.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 globalThis.XMLHttpRequest = XMLHttpRequest;
-const phoenix = versions["1.8.17"];
+const phoenix = newest;
 const transports = { websocket: WebSocket, longpoll: phoenix.LongPoll };
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const range = (n) => [...Array(n).keys()];
@@ -195,7 +195,7 @@ test("a handler receives every leave of a mass disconnect, also if the edge stop
 });
 
 describe("a long-poll client that pushes all the time", () => {
-  for (const version of ["1.7.14", "1.8.17"]) {
+  for (const version of ["1.7.14", newestVersion]) {
     test(`loses nothing in a drain, with phoenix.js ${version}`, async (t) => {
       let targets = [fleet.edges[0].host];
       const proxy = await new Proxy(() => targets).start();

@@ -9,11 +9,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createClient } from "@supabase/supabase-js";
 import { EventSource } from "eventsource";
 import WebSocket from "ws";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest } from "../lib/client.mjs";
 import { Fleet } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 
-const phoenix = versions["1.8.17"];
+const phoenix = newest;
 /** The numbers of the topics. The router that crashes owns about half of them. */
 const rooms = Array.from({ length: 6 }, (_, n) => n);
 

@@ -10,7 +10,7 @@ import path from "node:path";
 import { after, before, test } from "node:test";
 import { RealtimeClient } from "@supabase/realtime-js";
 import WebSocket from "ws";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest } from "../lib/client.mjs";
 import { Fleet } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 
@@ -39,7 +39,7 @@ after(async () => {
 });
 
 function open(t) {
-  const client = new Client(versions["1.8.17"], fleet.edges[0].socket);
+  const client = new Client(newest, fleet.edges[0].socket);
   t.after(() => client.close());
   return client;
 }

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
 import XMLHttpRequest from "xhr2";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest, versions } from "../lib/client.mjs";
 import { Fleet } from "../lib/fleet.mjs";
 import { Proxy } from "../lib/proxy.mjs";
 import { eventually } from "../lib/wait.mjs";
@@ -94,7 +94,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
 }
 
 test("with longpoll_binary, the newest phoenix.js receives binary messages as over a WebSocket", async (t) => {
-  const phoenix = versions["1.8.17"];
+  const phoenix = newest;
   const bytes = Uint8Array.of(0, 1, 254, 255);
   const received = async (url) => {
     const client = new Client(phoenix, url, { transport: phoenix.LongPoll });

@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import { createClient } from "@supabase/supabase-js";
 import WebSocket from "ws";
 import { SkeinClient } from "../../../clients/js/index.js";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest, versions } from "../lib/client.mjs";
 import { Fleet } from "../lib/fleet.mjs";
 import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
@@ -30,7 +30,7 @@ namespaces:
 before(() => fleet.start());
 after(() => fleet.stop());
 
-const latest = versions["1.8.17"];
+const latest = newest;
 let sockets = 0;
 const nextEdge = () => fleet.edges[sockets++ % 2];
 

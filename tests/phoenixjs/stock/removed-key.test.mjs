@@ -10,13 +10,13 @@ import { SignJWT } from "jose";
 import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
 import { authenticate } from "../../../clients/js/index.js";
-import { Client, Member, versions } from "../lib/client.mjs";
+import { Client, Member, newest } from "../lib/client.mjs";
 import { Fleet } from "../lib/fleet.mjs";
 import { scratch } from "../lib/scratch.mjs";
 import { eventually, within } from "../lib/wait.mjs";
 
 globalThis.XMLHttpRequest ??= XMLHttpRequest;
-const phoenix = versions["1.8.17"];
+const phoenix = newest;
 const [stolen, current] = [0, 1].map(() => randomBytes(32).toString("hex"));
 const sign = (secret) => new SignJWT({ sub: "ada" }).setProtectedHeader({ alg: "HS256" }).setExpirationTime("1h").sign(Buffer.from(secret));
 const keys = path.join(scratch("keys"), "token.keys");

@@ -6,7 +6,7 @@ import http from "node:http";
 import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest } from "../lib/client.mjs";
 import { Fleet, host, run } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 
@@ -45,7 +45,7 @@ after(() => fleet.stop());
 
 test("a flood waits at the router, another tenant passes it, and doctor names the cause", async (t) => {
   const connect = (user, org) => {
-    const client = new Client(versions["1.8.17"], fleet.edges[0].socket, { params: { user, org } });
+    const client = new Client(newest, fleet.edges[0].socket, { params: { user, org } });
     t.after(() => client.close());
     return client;
   };

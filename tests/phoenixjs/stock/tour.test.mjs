@@ -9,13 +9,13 @@ import path from "node:path";
 import { json } from "node:stream/consumers";
 import { after, test } from "node:test";
 import { resume } from "../../../clients/js/index.js";
-import { Client, Member, versions } from "../lib/client.mjs";
+import { Client, Member, newest } from "../lib/client.mjs";
 import { Fleet, Process, addresses, host } from "../lib/fleet.mjs";
 import { scratch } from "../lib/scratch.mjs";
 import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
-const phoenix = versions["1.8.17"];
+const phoenix = newest;
 const users = ["ada", "bob", "cy", "dee", "eve", "flo"];
 const each = 20; // messages of a user in one round
 

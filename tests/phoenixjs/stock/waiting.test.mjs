@@ -8,7 +8,7 @@ import { after, before, test } from "node:test";
 import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
 import { authenticate } from "../../../clients/js/index.js";
-import { Client, versions } from "../lib/client.mjs";
+import { Client, newest, newestVersion, versions } from "../lib/client.mjs";
 import { Fleet, host } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 
@@ -90,7 +90,7 @@ for (const [failure, status, reason] of [[429, 429, "overloaded"], [500, 502, "u
 }
 
 test("stock clients are slowed, and connect when the handler has room", async (t) => {
-  await Promise.all(["1.7.14", "1.8.17"].flatMap((version) => [WebSocket, versions[version].LongPoll].map(async (transport) => {
+  await Promise.all(["1.7.14", newestVersion].flatMap((version) => [WebSocket, versions[version].LongPoll].map(async (transport) => {
     const name = `${version}-${transport.name}`, began = Date.now();
     const client = new Client(versions[version], `ws://${fleet.edges[0].host}/asked`, { transport, params: { name, status: 429, failures: 1 } });
     t.after(() => client.close());
@@ -102,7 +102,7 @@ test("stock clients are slowed, and connect when the handler has room", async (t
 });
 
 test("a refused join and a refused push say when to try again", async (t) => {
-  const client = new Client(versions["1.8.17"], fleet.edges[0].socket);
+  const client = new Client(newest, fleet.edges[0].socket);
   t.after(() => client.close());
   await client.join("push:1");
   for (const { payload } of await Promise.all([client.raw("full:1", "phx_join", {}), client.raw("push:1", "m", {})])) assertWait(payload.response);

@@ -85,8 +85,8 @@ export class ChannelState {
     /** This function is called when the status, the presence list or the outbox may have changed. */
     this.onChange = () => {};
     /**
-     * This function chooses who receives the errors of a message that keeps failing.
-     * @type {(message: import("./message.js").Outgoing) => (error: unknown) => void}
+     * This function chooses who receives the errors of a message that keeps failing, or of the whole channel.
+     * @type {(message: Partial<import("./message.js").Outgoing>) => (error: unknown) => void}
      */
     this.reporterOf = () => connection.report;
 

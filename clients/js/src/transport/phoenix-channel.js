@@ -1,5 +1,6 @@
 import { guarded } from "../base/callback.js";
 import { ChannelState, isMessage } from "../channel/channel.js";
+import { channelParts, keepHooked, requireParts } from "./phoenix-hooks.js";
 
 /** @import { Channel, Listener, Params } from "../../phoenix.js" */
 
@@ -8,9 +9,13 @@ export class PhoenixChannel {
   /**
    * @param {import("../connection/connection.js").Connection} connection
    * @param {Channel} channel
+   * @param {import("./phoenix-hooks.js").HookCheck} hooks
    */
-  constructor(connection, channel) {
+  constructor(connection, channel, hooks) {
+    requireParts(channel, channelParts);
+    requireParts(channel.joinPush, ["payload", "recHooks"]);
     this.channel = channel;
+    this.hooks = hooks;
     /** Whether the channel has ended. phoenix.js also calls a channel closed that has yet to join. */
     this.wasClosed = false;
     /** The number of exceptions that its listeners have thrown. */
@@ -46,15 +51,23 @@ export class PhoenixChannel {
 
   /** @returns {void} */
   hookJoins() {
-    const { channel, state } = this;
+    const { channel, state, hooks } = this;
     const { joinPush, rejoin } = channel;
-    const { payload } = joinPush;
-    joinPush.payload = () => ({ ...payload.call(joinPush), ...state.joinParams() });
+    const inheritedJoin = this.joinRef; // it has begun without the hooks
+    keepHooked(joinPush, "payload", (payload) => () => {
+      hooks.ran("joinPush.payload");
+      return { ...payload.call(joinPush), ...state.joinParams() };
+    });
     for (const hook of joinPush.recHooks) hook.callback = this.guard(hook.callback);
-    joinPush.receive("ok", (reply) => state.joined(reply));
+    joinPush.receive("ok", (reply) => {
+      // Messages go out only after this reply, so it is the last moment to find a hook that has not run.
+      const isSound = this.joinRef === inheritedJoin || this.confirmJoin();
+      if (isSound) state.joined(reply);
+    });
     joinPush.receive("timeout", () => state.joinTimedOut());
     channel.rejoinTimer.scheduleTimeout = () => state.pause();
     channel.rejoin = (timeout = channel.timeout) => {
+      hooks.ran("rejoin");
       channel.rejoinTimer.reset(); // it can run from before the takeover
       if (state.beginJoin()) rejoin.call(channel, state.timeLimit.limit(timeout));
       else if (!this.wasClosed) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
@@ -63,6 +76,16 @@ export class PhoenixChannel {
       this.wasClosed = true;
       state.closed(payload);
     });
+  }
+
+  /**
+   * confirmJoin reports whether a join and its reply have passed all hooks.
+   * @returns {boolean}
+   */
+  confirmJoin() {
+    const { hooks } = this;
+    if (!hooks.runs.get("decode")) hooks.fail("decode"); // the socket's own check follows only after this reply
+    return hooks.confirm("rejoin", "joinPush.payload", "encode", "trigger");
   }
 
   /** @returns {void} */
@@ -80,6 +103,7 @@ export class PhoenixChannel {
       const { reader, exceptions } = this;
       const before = reader?.cursor ?? null;
       const frame = { topic: channel.topic, event, payload, ref, join_ref: joinRef };
+      if (event === "phx_reply" && ref === this.joinRef) this.hooks.ran("trigger");
       if (!state.receive(frame)) return;
       trigger(event, payload, ref, joinRef);
       if (this.exceptions > exceptions && isMessage(frame)) reader?.failed(before);

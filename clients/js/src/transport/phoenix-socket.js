@@ -1,10 +1,12 @@
 import { guarded } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { pageIsHiding } from "../base/device.js";
+import { soon } from "../base/microtask.js";
 import { utf8 } from "../base/utf8.js";
 import { Connection, closeForbidden, closeNormal, closeRestart, closeSessionGone } from "../connection/connection.js";
 import { credentialsIn } from "../login/hints.js";
 import { PhoenixChannel } from "./phoenix-channel.js";
+import { HookCheck, keepHooked, requireParts, socketParts } from "./phoenix-hooks.js";
 import { closeQuietly, queryOf } from "./websocket.js";
 
 /** @import { Channel, Closing, Listener, Params, PollResponse, Socket, Transport } from "../../phoenix.js" */
@@ -45,6 +47,7 @@ export const adoptChannel = (channel) => adoptSocket(channel.socket).adopt(chann
 class PhoenixSocket {
   /** @param {Socket} socket */
   constructor(socket) {
+    requireParts(socket, socketParts);
     const { connect, onConnClose, replaceTransport } = socket;
     this.socket = socket;
     this.timing = socket;
@@ -62,11 +65,24 @@ class PhoenixSocket {
     this.announced = null;
     /** @type {Connection} */
     this.connection = new Connection(this);
+    this.hooks = new HookCheck((error) => this.halt(error));
+    /** The hooks through which each handshake must get its parameters and its token. */
+    this.handshakeHooks = ["endPointURL"];
+    /** The latest connection whose handshake was checked, or which the socket has begun on its own. */
+    this.confirmed = socket.conn;
+    /**
+     * The onError of authenticate, which learns of a failed hook too.
+     * @type {((error: unknown) => void) | null}
+     */
+    this.tokenReport = null;
 
     this.hookCommands();
     this.hookEvents();
     this.guardListeners();
     this.takeOver();
+
+    // The application may adopt the socket within a listener, whose event has not passed the hooks.
+    soon(() => this.checkHooks());
   }
 
   /** @returns {boolean} */
@@ -136,25 +152,36 @@ class PhoenixSocket {
       socket.channels = others; // the first versions of 1.7 also remove every channel that waits for its join
     };
     socket.push = socket.push.bind(socket); // a channel behind a Proxy would wrap the transport too
-    socket.endPointURL = () => [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
+    socket.endPointURL = () => {
+      this.hooks.ran("endPointURL");
+      return [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
+    };
     socket.reconnectTimer.scheduleTimeout = () => {};
     socket.resetHeartbeat = () => {};
   }
 
   /** @returns {void} */
   hookEvents() {
-    const { socket, connection } = this;
-    const { decode, encode, onConnOpen, transportConnect } = socket;
+    const { socket, connection, hooks } = this;
+    const { onConnOpen, transportConnect } = socket;
     socket.transportConnect = () => {
       if (connection.connector.state === "closed") return; // a fallback to long-poll has outlasted a disconnect
       connection.expectOpen();
       transportConnect.call(socket);
       this.watchPolls(socket.conn);
     };
-    socket.onConnOpen = () => connection.opened(() => onConnOpen.call(socket));
-    socket.decode = (data, callback) => {
-      return decode.call(socket, data, (frame) => connection.receive(frame, data) && callback(frame));
+    socket.onConnOpen = () => {
+      hooks.ran("onConnOpen");
+      const isSound = this.confirmHandshake();
+      if (isSound) connection.opened(() => onConnOpen.call(socket));
     };
+    keepHooked(socket, "decode", (decode) => (data, callback) => decode.call(socket, data, (frame) => {
+      const mayPass = connection.receive(frame, data);
+      if (!mayPass) return;
+
+      hooks.ran("decode");
+      callback(frame);
+    }));
     socket.onConnClose = (event) => {
       // Pages look for a logout in onError, which a browser calls only for a handshake that fails.
       if (event?.code === closeForbidden) {
@@ -164,12 +191,61 @@ class PhoenixSocket {
       socket.closeWasClean = true; // otherwise phoenix.js connects when its page is shown, even within a retry time
       clearTimeout(socket.fallbackTimer); // after a refusal, long-poll would only add to the load
       connection.closed(event ?? {});
-      this.stock.onConnClose.call(socket, event);
+      this.announceClose(event);
     };
-    socket.encode = (message, callback) => encode.call(socket, message, (data) => {
-      connection.sizes.written(message.ref, data);
+    keepHooked(socket, "encode", (encode) => (frame, callback) => encode.call(socket, frame, (data) => {
+      if (frame.event === "phx_join") hooks.ran("encode");
+      connection.sizes.written(frame.ref, data);
       return callback(data);
-    });
+    }));
+  }
+
+  /**
+   * checkHooks lets each public event of the socket confirm the hook that precedes it.
+   * @returns {void}
+   */
+  checkHooks() {
+    const { socket, hooks } = this;
+    socket.onOpen(() => hooks.confirm("onConnOpen"));
+    socket.onMessage(() => hooks.confirm("decode"));
+    socket.onClose(() => hooks.confirm("onConnClose"));
+  }
+
+  /**
+   * confirmHandshake reports whether the handshake of the open connection has passed the hooks. Otherwise the edge may
+   * have admitted it without its token, or without a check of its user.
+   * @returns {boolean}
+   */
+  confirmHandshake() {
+    const { socket: { conn }, hooks } = this;
+    if (!conn) hooks.fail("conn");
+    if (this.polls && conn !== this.watched) hooks.fail("ajax");
+
+    const expected = conn === this.confirmed ? [] : this.handshakeHooks;
+    this.confirmed = conn;
+    return hooks.confirm(...expected);
+  }
+
+  /**
+   * halt ends the connection because a hook has failed, and tells each onError of the socket. Unsent messages stay in
+   * their queues and stores.
+   * @type {(error: Error) => void}
+   */
+  halt(error) {
+    const { connection, tokenReport } = this;
+    const ofChannels = [...connection.channels].map((channel) => channel.reporterOf({}));
+
+    connection.disconnect();
+    for (const report of new Set([connection.report, tokenReport, ...ofChannels])) report?.(error);
+  }
+
+  /**
+   * announceClose tells the channels and the listeners of phoenix.js that a connection has ended.
+   * @type {(event?: Closing) => void}
+   */
+  announceClose(event) {
+    this.hooks.ran("onConnClose");
+    this.stock.onConnClose.call(this.socket, event);
   }
 
   /**
@@ -189,7 +265,7 @@ class PhoenixSocket {
 
   /** @type {(channel: Channel) => PhoenixChannel} */
   adopt(channel) {
-    return wireOf(channel, (original) => new PhoenixChannel(this.connection, original));
+    return wireOf(channel, (original) => new PhoenixChannel(this.connection, original, this.hooks));
   }
 
   /** @type {(topic: string, params: () => Params) => import("../channel/channel.js").ChannelState} */
@@ -203,11 +279,19 @@ class PhoenixSocket {
     return String((typeof authToken === "function" ? authToken() : authToken) || credentialsIn(this.socket.params()));
   }
 
-  /** @type {(current: () => string, param?: string) => void} */
-  useToken(current, param) {
+  /** @type {(token: () => string, param?: string) => void} */
+  useToken(token, param) {
     const { socket } = this;
     if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
-    if (!param && "authToken" in socket) {
+
+    const hook = !param && "authToken" in socket ? "authToken" : "params";
+    const current = () => {
+      this.hooks.ran(hook);
+      return token();
+    };
+    this.handshakeHooks.push(hook);
+
+    if (hook === "authToken") {
       // The first versions of 1.8 expect a string, later ones a function.
       socket.authToken = Object.assign(() => current(), { toString: current });
     } else {
@@ -225,7 +309,9 @@ class PhoenixSocket {
 
   /** @returns {void} */
   dial() {
-    const { socket } = this;
+    const { socket, hooks } = this;
+    if (hooks.error) return this.halt(hooks.error);
+
     this.hangUp();
     // After a moment without a network, phoenix.js would stay with long-poll for good.
     if (socket.primaryPassedHealthCheck) socket.transport = this.primary;
@@ -251,7 +337,7 @@ class PhoenixSocket {
     // This forgets the connection and its timers at once, in every version.
     stock.replaceTransport.call(socket, socket.transport);
     socket.sendBuffer = sendBuffer; // the first versions of 1.7 drop the joins that wait
-    if (conn && conn !== this.announced) stock.onConnClose.call(socket, { code, reason, wasClean: true });
+    if (conn && conn !== this.announced) this.announceClose({ code, reason, wasClean: true });
   }
 
   /** @returns {string} */
@@ -284,7 +370,12 @@ class PhoenixSocket {
       if (current()) this.connection.drop({ reason: "invalid response" });
       this.connection.report(error);
     };
-    conn.ajax = (method, headers, body, onTimeout, callback) => {
+    conn.ajax = (method, ...args) => {
+      // The versions differ in the other parameters, and in their number.
+      const [onTimeout, callback] = /** @type {Listener[]} */ (args.filter((arg) => typeof arg === "function"));
+      const isKnown = typeof method === "string" && onTimeout?.length === 0 && callback?.length === 1;
+      if (!isKnown) return this.hooks.fail("ajax");
+
       const { isOpen, readTimeout } = this.connection;
       const usual = this.socket.longpollerTimeout;
       conn.timeout = isOpen ? readTimeout.timeLimit.limit(usual) : usual;
@@ -308,7 +399,8 @@ class PhoenixSocket {
         if (response?.status === 403 && response.reason) this.connection.identity.refused(response.reason);
       };
       try {
-        ajax.call(conn, method, headers, body, timedOut, responded);
+        const hooked = args.map((arg) => (arg === onTimeout ? timedOut : arg === callback ? responded : arg));
+        ajax.call(conn, method, ...hooked);
       } catch (error) {
         // Its text quotes the URL or the header with the token.
         const text = `long-poll: ${Object(error).name}; check the URL and the token for invalid characters`;
