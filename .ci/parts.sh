@@ -7,7 +7,7 @@ gate=(lint scenarios redis messages upgrade browser heavy)
 check=(test lint e2e fleet manual clients race deploy cluster arm64 compose package images release cost)
 rest=("${check[@]:1}")
 prerelease=("${check[@]}" vuln)
-nightly=("${check[@]}" mistakes fuzz seeds vuln)
+nightly=("${check[@]}" mistakes fuzz seeds newest vuln)
 weekly=(kube)
 
 # These parts have no timeouts in real time, so they take the CPU time that the suites leave.
@@ -17,7 +17,8 @@ beside_suites=(lint cluster)
 beside_guest=(images release)
 
 # Nothing runs beside these parts, because they measure, or their emulators and containers need the whole machine.
-alone=(arm64 compose cost kube)
+# The part newest replaces packages that the others use.
+alone=(arm64 compose cost kube newest)
 
 # Only the part seeds draws a new seed.
 export RAPID_SEED=1
@@ -276,6 +277,18 @@ part_seeds() {
   suite -parallel 3 ./tests/chaos -seed "$seed" -plans 1
   SKEIN_SEED=$seed suite -parallel 1 -run "$judge" ./tests/e2e
   quietly node tests/clients/run.mjs --only '^random' --seed "$seed" "node tests/clients/drivers/js.mjs"
+}
+
+# New users install the newest release of a stock client, and not the one in the lock file.
+part_newest() {
+  local stock=(phoenix @supabase/{supabase,realtime}-js eventsource event-source-polyfill @microsoft/fetch-event-source)
+  local files='phoenix-changes|adapter|authenticate|closed|live-phoenix|moves|resume|send|unsent|users'
+  files+='|channels|closes|gaps|longpoll|presence|sse|stream-libraries|supabase|supabase-channels|supabase-http|tokens'
+
+  $planning || rm -f tests/phoenixjs/node_modules/.installed # so that npm_install restores the locked versions
+  quietly npm install --prefix tests/phoenixjs --no-save --no-audit --no-fund "${stock[@]/%/@latest}"
+  suite -parallel 3 -run "^TestPhoenixJS\$/^($files)\.test" ./tests/e2e
+  $planning || npm_install tests/phoenixjs
 }
 
 part_vuln() { quietly .ci/tool govulncheck ./...; }
