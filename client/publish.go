@@ -25,7 +25,7 @@ const (
 type Receipt struct {
 	Owner   string // id of the router that ordered it
 	Cursor  string // position of the message in the history of its topic; "" if it has none
-	Warning string // why probably no client receives the message, such as a topic without a namespace
+	Warning string // why clients may miss the message, such as a topic without a namespace
 }
 
 // Publish sends a message to all subscribers of a topic. It returns when the owner of the

@@ -89,7 +89,7 @@ class Page {
   #statuses({ responses }) {
     return table(["Status", "Meaning"], Object.entries(responses).map(([status, body]) => {
       const schema = status === "200" ? undefined : schemaOf(body);
-      return [status === "default" ? "any other" : status, escape(body.description ?? "") + (schema ? ` The body is an ${this.#type(schema)}.` : "")];
+      return [status === "default" ? "any other" : status, escape(body.description ?? "") + (schema ? ` The body is ${/^[AEIOU]/.test(nameOf(schema) ?? "") ? "an" : "a"} ${this.#type(schema)}.` : "")];
     }));
   }
 

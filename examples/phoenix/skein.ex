@@ -571,6 +571,7 @@ defmodule Skein.Publisher do
       {:ok, {{_, status, _}, _, text}} ->
         case {status, Phoenix.json_library().decode(text)} do
           {200, {:ok, %{} = response}} -> {:ok, response}
+          {_, {:ok, %{"results" => _} = response}} -> {:ok, response}
           {_, {:ok, %{"error" => %{"code" => _}} = response}} -> outcome(response)
           _ -> {:unknown, {:status, status}}
         end

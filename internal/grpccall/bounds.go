@@ -67,7 +67,7 @@ func CheckBounds(data mem.BufferSlice, message protoreflect.MessageDescriptor) e
 	if b.batch {
 		b.maxElements = max(limits.Elements, data.Len()/elementBytes)
 	}
-	if name := message.ParentFile().Package(); name == "skein.router.v1" || name == "skein.presence.v1" {
+	if isAPI(message) {
 		b.lists = map[protoreflect.FieldDescriptor]int{}
 	}
 

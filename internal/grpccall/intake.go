@@ -130,6 +130,9 @@ func (c *Claim) Grow(ctx context.Context, size, buffered int64) error {
 	return nil
 }
 
+// Empty reports whether the claim takes no room.
+func (c *Claim) Empty() bool { return c.room == nil }
+
 // Release empties the claim.
 func (c *Claim) Release() {
 	if c.room != nil {

@@ -51,9 +51,15 @@ func (c countedConn) Write(p []byte) (int, error) {
 
 func serve(t *testing.T, b *grpccall.Budget, options ...grpc.ServerOption) *client {
 	t.Helper()
+	register := func(r grpc.ServiceRegistrar) { healthv1.RegisterHealthServer(r, health.NewServer()) }
+	return serveWith(t, b, register, options...)
+}
+
+func serveWith(t *testing.T, b *grpccall.Budget, register func(grpc.ServiceRegistrar), options ...grpc.ServerOption) *client {
+	t.Helper()
 	listener, c := bufconn.Listen(1<<16), new(client)
 	server := grpc.NewServer(append([]grpc.ServerOption{b.Streams(), grpc.StaticStreamWindowSize(limits.Window)}, options...)...)
-	healthv1.RegisterHealthServer(b.Registrar(server), health.NewServer())
+	register(b.Registrar(server))
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
 	var err error

@@ -36,8 +36,7 @@ func (c *Claim) receive(ctx context.Context, codec encoding.CodecV2, req any, un
 
 	data, err := c.readMessage(ctx, w)
 	if err == nil {
-		err = codec.Unmarshal(data, req)
-		data.Free()
+		err = c.decode(ctx, codec, data, req)
 	}
 
 	switch _, hasStatus := status.FromError(err); {
@@ -49,6 +48,17 @@ func (c *Claim) receive(ctx context.Context, codec encoding.CodecV2, req any, un
 		return status.Error(codes.InvalidArgument, "the request ends too early")
 	}
 	return status.Errorf(codes.InvalidArgument, "%.200s", err)
+}
+
+// decode frees data, and then claims the memory for the items of the request.
+func (c *Claim) decode(ctx context.Context, codec encoding.CodecV2, data mem.BufferSlice, req any) error {
+	size := data.Len()
+	err := codec.Unmarshal(data, req)
+	data.Free()
+	if err != nil {
+		return err
+	}
+	return c.CoverLists(ctx, req, size)
 }
 
 func (c *Claim) readMessage(ctx context.Context, w wire) (mem.BufferSlice, error) {

@@ -30,6 +30,9 @@ func (r *Router) newChain(publishes *entrance.PublishStep) (grpccall.Chain, erro
 			rpc.Audited(r.deps.Telemetry.Log, entrance.IsAudited),
 			grpccall.Unary(r.awaitFleet),
 
+			// This link precedes the others that warn, so that it sees their warnings, which matter more.
+			grpccall.Unary(entrance.WarnOfOverflow(r.topics)),
+
 			// In a split, the edges serve other routers than those that this one knows. The guard then rejects the
 			// calls of backends, or adds a warning to their responses.
 			grpccall.Unary(r.split.Unary),

@@ -54,8 +54,8 @@ func throughGRPC(t *testing.T, port *bufconn.Listener) entrance {
 	}
 }
 
-// throughHTTP keeps its connection, so that direct publishes also reach a lane.
-func throughHTTP(t *testing.T, port *pipes, always http.Header) entrance {
+// throughHTTP keeps its connection, so that publishes also reach a lane.
+func throughHTTP(t *testing.T, port *pipes) entrance {
 	t.Helper()
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return port.DialContext(ctx) },
@@ -64,7 +64,6 @@ func throughHTTP(t *testing.T, port *pipes, always http.Header) entrance {
 	return func(c apiCall, headers map[string]string) *status.Status {
 		body := bytes.NewReader([]byte(protojson.Format(c.request)))
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://127.0.0.1"+c.path, body)
-		req.Header = always.Clone()
 		for name, value := range headers {
 			req.Header.Set(name, value)
 		}
@@ -101,8 +100,7 @@ func atEachEntrance(t *testing.T, security rpc.Security, tel *telemetry.Telemetr
 	time.Sleep(router.JoinTime) // virtual time
 
 	test("gRPC", throughGRPC(t, port))
-	test("gateway", throughHTTP(t, web, http.Header{"Grpc-Timeout": {"1M"}})) // only the gateway reads this header
-	test("direct", throughHTTP(t, web, http.Header{}))
+	test("HTTP", throughHTTP(t, web))
 
 	stop()
 	if err := <-done; err != nil {

@@ -34,7 +34,11 @@ const httpTime = 10 * time.Second // timeout
 // of the API and a function that stops the router.
 func serveHTTP(t *testing.T, security rpc.Security) (address string, stop func()) {
 	t.Helper()
-	cfg := router.Default()
+	return serveConfig(t, router.Default(), security)
+}
+
+func serveConfig(t *testing.T, cfg router.Config, security rpc.Security) (address string, stop func()) {
+	t.Helper()
 	cfg.HTTP = "127.0.0.1:0"
 	listener, err := cluster.Listen(t.Context(), "http", cfg.HTTP)
 	if err != nil {
@@ -144,7 +148,7 @@ func TestAPayloadThatIsNoObjectFailsOnlyItsMessage(t *testing.T) {
 	defer stop()
 	const good = `{"topic": "a", "event": "e", "payload": {}}`
 	for _, payload := range []string{`"2026-01-01"`, `"{}"`, `[{}]`, `7`, `true`} {
-		for _, header := range []http.Header{{}, {"Grpc-Timeout": {"1M"}}} { // the second takes the way of the gateway
+		for _, header := range []http.Header{{}, {"Grpc-Timeout": {"1M"}}} {
 			body := strings.NewReader(`{"messages": [` + good + `, {"topic": "a", "event": "e", "payload": ` + payload + `}, ` + good + `]}`)
 			req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/v1/publish/batch", body)
 			req.Header, req.Close = header, true

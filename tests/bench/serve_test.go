@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -105,7 +106,8 @@ func (s *server) flood(ctx context.Context, t *testing.T) int64 {
 				}
 				text, _ := io.ReadAll(response.Body)
 				response.Body.Close()
-				if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusTooManyRequests {
+				overloaded := bytes.Contains(text, []byte("RESOURCE_EXHAUSTED")) // the request, or some messages
+				if response.StatusCode != http.StatusOK && !overloaded {
 					t.Errorf("publish: %s: %s", response.Status, text)
 					return
 				}

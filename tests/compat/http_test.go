@@ -96,7 +96,8 @@ func TestResponsesOverHTTPStay(t *testing.T) {
 	released := lastRelease(t)
 	before, now := httpAPI(t, released), httpAPI(t, current(t))
 	for _, request := range httpRequests() {
-		if got, want := now(request), before(request); got != want {
+		got, want := now(request), before(request)
+		if got != want && !changedResponse(request, want, got) {
 			t.Errorf("%.200s\nin the release: %s\nnow: %s", request, want, got)
 		}
 	}

@@ -244,7 +244,7 @@ func apiKeys(t *testing.T, j jaeger) {
 		spans               []string
 	}{
 		{"/v1/publish", message, "", []string{"POST /v1/publish", "router publish"}},
-		{"/v1/publish", message, "30S", []string{"POST /v1/publish", "router publish"}}, // through the gateway
+		{"/v1/publish", message, "30S", []string{"POST /v1/publish", "router publish"}},
 		{"/v1/publish/batch", batch, "", []string{"POST /v1/publish/batch", "router publish"}},
 		{"/v1/disconnect", `{"user":"ada"}`, "", []string{"POST /v1/disconnect"}}, // the key lacks this scope
 		{"/v1/subscribe", subscription, "", []string{routerCall + "Subscribe"}},

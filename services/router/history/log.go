@@ -152,13 +152,15 @@ func (l *Log) add(e entry) {
 	l.entries = append(l.entries, e)
 }
 
+// MessageOverhead is the part of [Size] that does not depend on the broadcast.
+const MessageOverhead = 256
+
 // Size returns the approximate memory of a broadcast, which counts towards history.bytes.
 func Size(b *meshv1.Broadcast) int {
 	if b == nil {
 		return 0
 	}
-	const overhead = 256
-	return overhead + len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload())
+	return MessageOverhead + len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload())
 }
 
 // Trim removes what exceeds the limits or has expired. It reports whether the log is still

@@ -81,6 +81,63 @@ func TestBodiesShareTheBudgetOfTheProcess(t *testing.T) {
 	}
 }
 
+func TestRequestsAreChargedByTheirItems(t *testing.T) {
+	b := &backend{budget: grpccall.NewBudget(1)} // has no room for waiting
+	s := serve(t, b)
+	list := func(name, item string, n int) string {
+		return fmt.Sprintf(`{%q:[%s]}`, name, strings.Repeat(item+",", n-1)+item)
+	}
+	bodies := map[string]func(n int) string{
+		"/v1/publish/ordered": func(n int) string { return strings.Repeat("1\n", n) },
+		"/v1/publish/batch":   func(n int) string { return list("messages", "{}", n) },
+		"/v1/presence/count":  func(n int) string { return list("topics", `"t"`, n) },
+		"/v1/presence/online": func(n int) string { return list("keys", "1", n) },
+	}
+	expect := func(path string, items int, admitted bool) {
+		t.Helper()
+		if got, text := s.call(t, "POST", path, bodies[path](items)); (got != 429) != admitted {
+			t.Errorf("%s with %d items got %d %.200s", path, items, got, text)
+		}
+	}
+	occupy := func(size int64) {
+		t.Helper()
+		for range limits.Request / size {
+			if err := (&grpccall.Claim{Of: b.budget}).Grow(t.Context(), size, 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+
+	occupy(limits.Request)
+	expect("/v1/publish/ordered", 5000, false) // its 10 KB count as a large request
+	occupy(grpccall.MediumRequest)
+	for path := range bodies {
+		expect(path, 10, true)
+		expect(path, limits.List, false)
+	}
+}
+
+func TestAResponseKeepsTheRoomOfItsRequestUntilItIsRead(t *testing.T) {
+	b := &backend{budget: grpccall.NewBudget(1)}
+	s, others := serve(t, b), grpccall.Claim{Of: b.budget}
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(s.url, "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+
+	// The response has 6 MB, which is more than the kernel buffers.
+	_ = conn.(*net.TCPConn).SetReadBuffer(4 << 10)
+	body := strings.Repeat("1\n", 330_000)
+	fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", orderedPath, len(body), body)
+	if line := nextLine(t, bufio.NewReader(conn)); !strings.Contains(line, "422") {
+		t.Fatalf("got %s, want 422", line)
+	}
+	if err := others.Grow(t.Context(), 1<<20, 1); err == nil {
+		t.Error("the unread response takes no room")
+	}
+}
+
 func TestParametersMustBeUTF8(t *testing.T) {
 	if got, text := serve(t, &backend{}).call(t, "GET", "/v1/history?topic=caf%e9", ""); got != 400 || !strings.Contains(text, "topic: must be UTF-8") {
 		t.Errorf("got %d %s", got, text)

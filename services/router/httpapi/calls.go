@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -21,12 +22,15 @@ import (
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
-const orderedPath = "/v1/publish/ordered"
+const (
+	publishPath = "/v1/publish"
+	orderedPath = "/v1/publish/ordered"
+)
 
 // posted has the unary methods whose request is the body of a POST, by their paths. These need no gateway, which
 // would cost more than most calls.
 var posted = map[string]string{ //nolint:gochecknoglobals // a constant table
-	"/v1/publish":         routerv1.RouterService_Publish_FullMethodName,
+	publishPath:           routerv1.RouterService_Publish_FullMethodName,
 	"/v1/publish/batch":   routerv1.RouterService_PublishBatch_FullMethodName,
 	"/v1/history/clear":   routerv1.RouterService_ClearHistory_FullMethodName,
 	"/v1/disconnect":      routerv1.RouterService_Disconnect_FullMethodName,
@@ -50,20 +54,15 @@ func (c *calls) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch method := posted[r.URL.Path]; {
 	case r.URL.Path == orderedPath:
 		c.ordered.ServeHTTP(w, r)
-	case method != "" && direct(r):
+	case method != "" && r.Method == http.MethodPost:
 		c.call(w, r, method)
 	default:
 		c.gateway.ServeHTTP(w, r.WithContext(callerOf(r)))
 	}
 }
 
-// direct reports whether a request has nothing that only the gateway interprets.
-func direct(r *http.Request) bool {
-	return r.Method == http.MethodPost && r.URL.RawPath == "" && r.Header["Grpc-Timeout"] == nil
-}
-
 func (c *calls) call(w http.ResponseWriter, r *http.Request, method string) {
-	resp, err := c.functions.Call(callerOf(r), method, func(req any) error { return c.decode(r, req) })
+	resp, err := c.invoke(r, method)
 	var text []byte
 	if err == nil {
 		text, err = c.codec.Marshal(resp)
@@ -73,13 +72,39 @@ func (c *calls) call(w http.ResponseWriter, r *http.Request, method string) {
 		return
 	}
 
+	batch, _ := resp.(*routerv1.PublishBatchResponse)
+	if failure := batchFailure(batch.GetResults()); failure != nil {
+		members := text[len("{"):]
+		respond(w, failure.Code, slices.Concat([]byte(`{"error":`), marshal(failure), []byte(","), members))
+		return
+	}
+	respond(w, http.StatusOK, text)
+}
+
+func (c *calls) invoke(r *http.Request, method string) (any, error) {
+	ctx, cancel, err := withTimeout(callerOf(r), r.Header.Get("Grpc-Timeout"))
+	if err != nil {
+		return nil, err
+	}
+	defer cancel()
+
+	resp, err := c.functions.Call(ctx, method, func(req any) error { return c.decode(ctx, r, req) })
+	if err == nil && r.Body == http.NoBody {
+		return nil, errBodyDropped
+	}
+	return resp, err
+}
+
+// respond sends a JSON text. It states the length, so that a flush completes the response.
+func respond(w http.ResponseWriter, code int, text []byte) {
 	w.Header().Set("Content-Type", jsonType)
 	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
+	w.WriteHeader(code)
 	// The write fails only if the client has disconnected.
 	_, _ = w.Write(text) //nolint:gosec,nolintlint // JSON, which gosec flags only in some runs
 }
 
-func (c *calls) decode(r *http.Request, req any) error {
+func (c *calls) decode(ctx context.Context, r *http.Request, req any) error {
 	text, err := readAll(r.Body)
 	if err == nil && len(bytes.TrimSpace(text)) > 0 {
 		err = c.codec.Unmarshal(text, req)
@@ -87,7 +112,29 @@ func (c *calls) decode(r *http.Request, req any) error {
 	if err != nil {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
+
+	if claim := claimOf(ctx); claim != nil {
+		return claim.CoverLists(ctx, req, len(text))
+	}
 	return nil
+}
+
+// withTimeout applies the header Grpc-Timeout, which the gateway interprets for the other routes.
+func withTimeout(ctx context.Context, header string) (context.Context, context.CancelFunc, error) {
+	if header == "" {
+		return ctx, func() {}, nil
+	}
+
+	units := map[string]string{"H": "h", "M": "m", "S": "s", "m": "ms", "u": "us", "n": "ns"}
+	number, unit := header[:len(header)-1], units[header[len(header)-1:]]
+	timeout, err := time.ParseDuration(number + unit)
+	if err != nil || unit == "" || strings.Trim(number, "0123456789") != "" {
+		const problem = "Grpc-Timeout: must be a whole number and a unit, such as 5S or 500m, got %q"
+		return nil, nil, status.Errorf(codes.InvalidArgument, problem, printable(header))
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	return ctx, cancel, nil
 }
 
 // callerOf returns the context of a request as a gRPC server would have it.

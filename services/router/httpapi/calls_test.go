@@ -27,7 +27,6 @@ type anyKey struct{}
 func (anyKey) Open() bool        { return false }
 func (anyKey) Knows(string) bool { return true }
 
-// The header Grpc-Timeout leads a request through the gateway, whose routes are generated.
 func TestEachUnaryRoutePassesTheChecksWithoutAConnection(t *testing.T) {
 	var checked []string
 	chain, err := grpccall.NewChain(grpccall.Unary(

@@ -115,7 +115,7 @@ func (c *codec) Unmarshal(text []byte, v any) error {
 		return fmt.Errorf("unexpected request type %T", v)
 	}
 
-	text = bytes.TrimPrefix(text, []byte("\ufeff")) // .NET and PowerShell write this mark
+	text = bytes.TrimPrefix(text, []byte(byteOrderMark)) // .NET and PowerShell write this mark
 	decoded := decodePlain(text, request)
 	if decoded {
 		return nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -71,14 +70,10 @@ func (s *screen) fail(w http.ResponseWriter, r *http.Request, err error) {
 	}
 
 	response := newErrorResponse(status.Convert(err), httpStatus)
-	w.Header().Set("Content-Type", jsonType)
 	if status.Code(err) == codes.Unauthenticated {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
-	text := append(marshal(response), '\n')
-	w.Header().Set("Content-Length", strconv.Itoa(len(text))) // so that a flush completes the response
-	w.WriteHeader(response.Error.Code)
-	_, _ = w.Write(text) // the write fails if the client has disconnected
+	respond(w, response.Error.Code, append(marshal(response), '\n'))
 }
 
 // misrouted returns the error of a request that matches no method of the API.

@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -72,9 +72,11 @@ func (b *backend) History(ctx context.Context, req *routerv1.HistoryRequest) (*r
 }
 
 func (b *backend) PublishBatch(ctx context.Context, req *routerv1.PublishBatchRequest) (*routerv1.PublishBatchResponse, error) {
-	return &routerv1.PublishBatchResponse{Results: []*routerv1.PublishResult{
-		{Owner: "r1", Cursor: "s:a:1"}, {Error: &routerv1.PublishError{Code: int32(codes.InvalidArgument), Message: "topic: is missing"}},
-	}}, b.record(ctx, req)
+	resp := &routerv1.PublishBatchResponse{}
+	for _, m := range req.GetMessages() {
+		resp.Results = append(resp.Results, cmp.Or(resultFor(m), &routerv1.PublishResult{Owner: "r1", Cursor: "s:a:1"}))
+	}
+	return resp, b.record(ctx, req)
 }
 
 func (b *backend) Disconnect(ctx context.Context, req *routerv1.DisconnectRequest) (*routerv1.DisconnectResponse, error) {
@@ -119,7 +121,7 @@ func serveWith(t *testing.T, b *backend, access httpapi.Access) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, err := httpapi.New(listener, httpapi.Services{Router: b, Ordered: routerv1.UnimplementedOutboxServiceServer{}, Presence: presences{backend: b}, Requests: b.budget}, telemetry.Nop(), access, grpccall.Chain{})
+	server, err := httpapi.New(listener, httpapi.Services{Router: b, Ordered: new(orderedSite), Presence: presences{backend: b}, Requests: b.budget}, telemetry.Nop(), access, grpccall.Chain{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ const usualLines = 100
 // response has a Content-Length, and leaves the connection open.
 func usual(r *http.Request) bool {
 	otherPath := posted[r.RequestURI] == ""
-	if r.Proto != "HTTP/1.1" || otherPath || !direct(r) {
+	if r.Proto != "HTTP/1.1" || otherPath || r.Method != http.MethodPost {
 		return false
 	}
 

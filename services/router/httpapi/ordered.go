@@ -4,12 +4,9 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/apikey"
@@ -44,11 +41,7 @@ func (o *ordered) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	o.refusals.add(r.Context(), t)
 
 	code, response := t.response()
-	text := append(marshal(response), '\n')
-	w.Header().Set("Content-Type", jsonType)
-	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
-	w.WriteHeader(code)
-	_, _ = w.Write(text) //nolint:gosec,nolintlint // JSON; fails only if the client has disconnected
+	respond(w, code, append(marshal(response), '\n'))
 }
 
 // publish returns an error unless each message is either published or refused.
@@ -59,13 +52,13 @@ func (o *ordered) publish(r *http.Request) (*tally, error) {
 	}
 	defer cancel()
 
-	texts, unreadable := messagesIn(r)
+	texts, unusable := messagesIn(ctx, r)
 	t := newTally(texts)
 	if len(texts) == 0 { // the caller needs to hear about its key first
 		if err := o.call(ctx, &part{tally: t}); err != nil {
 			return nil, err
 		}
-		return t, unreadable
+		return t, unusable
 	}
 
 	// A part begins after the one before it has succeeded, so that no message overtakes a failed one.
@@ -79,16 +72,25 @@ func (o *ordered) publish(r *http.Request) (*tally, error) {
 	return t, nil
 }
 
-// messagesIn returns the texts of the messages of a request.
-func messagesIn(r *http.Request) ([][]byte, error) {
-	// The screen drops the large body of an unknown caller. If a reload adds the key just then, the request must not
-	// pass for an empty one.
+// messagesIn returns the texts of the messages of a request, when there is memory for them.
+func messagesIn(ctx context.Context, r *http.Request) ([][]byte, error) {
 	if r.Body == http.NoBody {
-		return nil, status.Error(codes.Unavailable, "the API keys changed during the request; send it again")
+		return nil, errBodyDropped
 	}
 
 	body, _ := readAll(r.Body) // it is in memory
-	return splitMessages(body, strings.HasPrefix(strings.ToLower(r.Header.Get("Content-Type")), linesType))
+	declaresLines := strings.HasPrefix(strings.ToLower(r.Header.Get("Content-Type")), linesType)
+	texts, count, err := splitMessages(body, declaresLines)
+	if err != nil {
+		return nil, err
+	}
+
+	if claim := claimOf(ctx); claim != nil {
+		if err := claim.CoverItems(ctx, count, int64(len(body))); err != nil {
+			return nil, err
+		}
+	}
+	return slices.AppendSeq(make([][]byte, 0, count), texts), nil
 }
 
 // call publishes a part. It returns an error if one of its messages needs a retry.
@@ -107,22 +109,4 @@ func (o *ordered) call(ctx context.Context, p *part) error {
 
 	results, _ := resp.(*routerv1.PublishInOrderResponse)
 	return p.record(results.GetResults())
-}
-
-// withTimeout applies the header Grpc-Timeout, which the gateway interprets for the other routes.
-func withTimeout(ctx context.Context, header string) (context.Context, context.CancelFunc, error) {
-	if header == "" {
-		return ctx, func() {}, nil
-	}
-
-	units := map[string]string{"H": "h", "M": "m", "S": "s", "m": "ms", "u": "us", "n": "ns"}
-	number, unit := header[:len(header)-1], units[header[len(header)-1:]]
-	timeout, err := time.ParseDuration(number + unit)
-	if err != nil || unit == "" || strings.Trim(number, "0123456789") != "" {
-		const problem = "Grpc-Timeout: must be a whole number and a unit, such as 5S or 500m, got %q"
-		return nil, nil, status.Errorf(codes.InvalidArgument, problem, printable(header))
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	return ctx, cancel, nil
 }

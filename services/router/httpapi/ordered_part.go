@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"strings"
 
-	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/channel"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/services/router/internal/entrance"
 )
 
 // part has the messages of one call of PublishInOrder. It is the request that the interceptors see.
@@ -44,6 +44,9 @@ func (t *tally) decode(c *codec, texts [][]byte, first int) *part {
 
 // GetMessages returns the messages, as the method of [routerv1.PublishInOrderRequest] does.
 func (p *part) GetMessages() []*routerv1.PublishRequest { return p.messages }
+
+// Stored lets [entrance.WarnOfOverflow] count the messages of all parts.
+func (p *part) Stored() entrance.Stored { return p.tally.stored }
 
 // KeepTopics implements [grpccall.Divisible]. It keeps an invalid topic for the service to reject, because no change of
 // the key can cure that message.
@@ -79,7 +82,7 @@ func (p *part) record(results []*routerv1.PublishResult) (failure error) {
 			continue
 		}
 
-		s := status.FromProto(&spb.Status{Code: e.GetCode(), Message: e.GetMessage(), Details: e.GetDetails()})
+		s := statusOf(e)
 		if s.Code() == codes.InvalidArgument {
 			t.refuse(index, s, passed)
 			continue

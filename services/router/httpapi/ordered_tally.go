@@ -6,11 +6,11 @@ import (
 	"net/http"
 	"slices"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/services/router/internal/entrance"
 )
 
 // maxExplained is the number of refused messages whose error is kept. An error can be far longer than its message.
@@ -26,6 +26,7 @@ type tally struct {
 	warning   string   // the first one
 	refused   []refusedMessage
 	forbidden map[string]bool // by topic
+	stored    entrance.Stored
 }
 
 // refusedMessage is a message that no retry can publish, unless the API key changes.
@@ -57,6 +58,7 @@ type orderedResponse struct {
 func newTally(texts [][]byte) *tally {
 	return &tally{
 		texts: texts, cursors: make([]string, len(texts)), refused: []refusedMessage{}, forbidden: map[string]bool{},
+		stored: entrance.Stored{},
 	}
 }
 
@@ -107,22 +109,6 @@ func (t *tally) interrupted(err error, first int) error {
 	}
 
 	// The reason of one message says nothing about the request.
-	reason := "MAYBE_PUBLISHED"
-	if t.published == 0 && !t.uncertain && notPublished(cause) {
-		reason = "NOT_PUBLISHED"
-	}
-
-	s := status.New(codes.Unavailable, cause.Message()+"; send the whole request again")
-	if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: reason, Domain: "skein"}); err == nil {
-		s = detailed
-	}
-	return s.Err()
-}
-
-// notPublished reports whether an error says that no client has received the message.
-func notPublished(s *status.Status) bool {
-	return slices.ContainsFunc(s.Details(), func(detail any) bool {
-		info, _ := detail.(*errdetails.ErrorInfo)
-		return info.GetReason() == "NOT_PUBLISHED"
-	})
+	maybePublished := t.published > 0 || t.uncertain || !notPublished(cause)
+	return unavailable(cause.Message()+"; send the whole request again", maybePublished).Err()
 }

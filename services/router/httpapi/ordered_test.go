@@ -26,7 +26,6 @@ func lineOf(event string) string { return fmt.Sprintf(`{"topic":"room:1","event"
 
 func TestOrderedBodies(t *testing.T) {
 	const pretty = "{\n  \"topic\": \"room:1\",\n  \"event\": \"p\",\n\n  \"payload\": {\"list\": [\n    {}\n  ]}\n}"
-	const inner = "{\n  \"payload\": {\"list\": [\n    {\"topic\": \"room:1\", \"event\": \"inner\"}\n"
 	a, b := lineOf("a"), lineOf("b")
 	with := func(members string) string { return `{"topic":"room:1","event":"x",` + members + `}` }
 	nan := with(`"payload":{"n":NaN}`)
@@ -61,11 +60,11 @@ func TestOrderedBodies(t *testing.T) {
 		"not UTF-8":     {body: "[{\"topic\":\"\xff\"}," + b + "]", status: 422, published: "b", refused: []int{0}},
 		"no objects":    {body: "[null,7,[" + a + "],," + b + "]", status: 422, published: "b", refused: []int{0, 1, 2, 3}},
 		"both stages":   {body: "{}\nx\n" + b, status: 422, published: "b", refused: []int{0, 1}},
-		"two in a line": {body: a + a + "\n" + b, status: 422, published: "b", refused: []int{0}},
+		"closed early":  {body: a + `,"payload":{}}` + "\n" + b, status: 422, published: "b", refused: []int{0}},
+		"cut, indented": {body: a[:9] + "\n  " + a + "\n  " + b, status: 422, published: "a b", refused: []int{0}},
 		"batch":         {body: `{"messages":[` + a + `]}`, status: 422, refused: []int{0}},
 		"cut last line": {body: a + "\n" + b[:20], status: 422, published: "a", refused: []int{1}},
 		"cut lines":     {body: a[:9] + "\ntext\n" + a[:12] + "\n" + b, status: 422, published: "b", refused: []int{0, 1, 2}},
-		"cut pretty":    {body: inner + b, status: 422, published: "b", refused: []int{0}},
 		"array first":   {body: "[INFO] started\n" + b, status: 422, published: "b", refused: []int{0}},
 		"bracket first": {body: "[1,\n" + b, contentType: ndjson, status: 422, published: "b", refused: []int{0}},
 
@@ -85,6 +84,27 @@ func TestOrderedBodies(t *testing.T) {
 				t.Errorf("response %+v", response)
 			}
 		})
+	}
+}
+
+// After 422, a consumer would acknowledge the valid messages in these bodies.
+func TestOrderedFailsAsAWholeUnlessLineBreaksSeparateTheMessages(t *testing.T) {
+	a := lineOf("a")
+	for name, body := range map[string]string{
+		"no line breaks":      a + a + a,
+		"carriage returns":    a + "\r" + a + "\r",
+		"commas":              a + ", " + a,
+		"escaped line breaks": a + `\n` + a,
+		"two joined files":    a + "\n" + a + "\ufeff" + a + "\n" + a,
+		"cut inside a list":   a + "\n{\n  \"payload\": {\"list\": [\n    " + lineOf("inner") + "\n" + a,
+		"invalid in lines":    "{\r\n\"n\": NaN\r\n}\r\n" + a,
+	} {
+		q := serveOrdered(t)
+		code, response := q.post(t, body)
+		explained := strings.Contains(response.Error.Message, "each message needs its own line")
+		if code != http.StatusBadRequest || !explained || response.Refused != nil || q.events() != "" {
+			t.Errorf("%s: status %d, published %q, response %+v", name, code, q.events(), response)
+		}
 	}
 }
 
@@ -293,6 +313,8 @@ func resultFor(m *routerv1.PublishRequest) *routerv1.PublishResult {
 	switch m.GetEvent() {
 	case "overloaded":
 		err = grpccall.NotPublished(codes.ResourceExhausted, "a queue is full")
+	case "keyed":
+		err = status.Error(codes.FailedPrecondition, "the topic has no history")
 	case "uncertain":
 		err = status.Error(codes.Unavailable, "the owner failed")
 	}

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	spb "google.golang.org/genproto/googleapis/rpc/status"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -78,9 +76,8 @@ func (b *batchErrors) text(m proto.Message) []byte {
 	}
 
 	if !proto.Equal(e, b.last) {
-		s := &spb.Status{Code: e.GetCode(), Message: e.GetMessage(), Details: e.GetDetails()}
 		b.last = e
-		b.form = marshal(newErrorResponse(status.FromProto(s), 0).Error)
+		b.form = marshal(newErrorResponse(statusOf(e), 0).Error)
 	}
 	return b.form
 }

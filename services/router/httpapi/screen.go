@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"net/http"
 	"sync"
 	"time"
@@ -53,14 +54,14 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	known := s.knows(r)
 	began := time.Now()
 	limit, within := int64(MaxBody), bodyTime
-	claim := grpccall.Claim{Of: s.budget}
+	claim := &grpccall.Claim{Of: s.budget}
 	defer claim.Release()
 	if !known {
 		claim.Of = nil
 		limit, within = unknownBody, unknownTime
 	}
 
-	body, err := readBody(w, r, &claim, limit, within)
+	body, err := readBody(w, r, claim, limit, within)
 	switch {
 	case err != nil && known:
 		claim.Release()
@@ -73,22 +74,51 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	release := claim.Release
+	leaveLarge := func() {}
 	if size := int64(len(body)); size > largeBody {
 		if err := s.large.Acquire(r.Context(), size); err != nil {
 			s.refuse(w, since(r, began), status.FromContextError(err).Err())
 			return
 		}
-		release = sync.OnceFunc(func() {
-			s.large.Release(size)
-			claim.Release()
-		})
-		defer release()
+		leaveLarge = sync.OnceFunc(func() { s.large.Release(size) })
+		defer leaveLarge()
 	}
 
+	responding := func() {
+		leaveLarge()
+		keepForResponse(w, claim)
+	}
 	r.Body = wholeBody{bytes.NewBuffer(body)}
-	s.next.ServeHTTP(ignoreErrors{w, release}, since(r, began))
+	if known && r.URL.Path != publishPath { // the most frequent request has no list, and saves this copy
+		r = r.WithContext(context.WithValue(r.Context(), claimKey{}, claim))
+	}
+	s.next.ServeHTTP(ignoreErrors{w, responding}, since(r, began))
 }
+
+// keepForResponse lets a claim last until its response is sent, which can be far larger than the request. A caller
+// then has as much time to read it as it had to send its request. A stream has no end, so it returns its claim at once.
+func keepForResponse(w http.ResponseWriter, claim *grpccall.Claim) {
+	switch {
+	case claim.Empty():
+	case w.Header().Get("Content-Length") == "":
+		claim.Release()
+	default:
+		// Only a lane has no deadlines, and it sends the response after the claim has ended.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bodyTime))
+	}
+}
+
+type claimKey struct{}
+
+// claimOf returns the memory of a request, or nil if its items need none.
+func claimOf(ctx context.Context) *grpccall.Claim {
+	claim, _ := ctx.Value(claimKey{}).(*grpccall.Claim)
+	return claim
+}
+
+// errBodyDropped is for a caller whose large body was dropped because its API key was unknown. If a reload adds the key
+// just then, the request must not pass for an empty one.
+var errBodyDropped = grpccall.NotPublished(codes.Unavailable, "the API keys changed during the request; send it again")
 
 // checkCaller rejects browsers, and callers that may not be local if no API key is needed.
 func (s *screen) checkCaller(r *http.Request) error {

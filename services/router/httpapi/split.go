@@ -17,46 +17,79 @@ import (
 // maxOrdered is more valid messages than fit into a body. It bounds the work for a body of tiny, invalid ones.
 const maxOrdered = MaxBody / len(`{"topic":"t","event":"e"}`)
 
-const whiteSpace = " \t\r\n"
+const (
+	whiteSpace    = " \t\r\n"
+	byteOrderMark = "\ufeff"
+)
 
-// splitMessages returns the texts of the messages in a JSON array or in NDJSON, which are parts of body. It looks only
-// at brackets, quotes and lines, so that a message that is not JSON leaves its neighbours intact. declaresLines means
-// that the Content-Type is that of NDJSON.
-func splitMessages(body []byte, declaresLines bool) ([][]byte, error) {
-	texts, err := messageTexts(bytes.TrimPrefix(body, []byte("\ufeff")), declaresLines)
+// splitMessages returns the texts of the messages in a JSON array or in NDJSON, which are parts of body, and their
+// number. It looks only at brackets, quotes and lines, so that a message that is not JSON leaves its neighbours intact.
+// declaresLines means that the Content-Type is that of NDJSON.
+func splitMessages(body []byte, declaresLines bool) (texts iter.Seq[[]byte], count int, err error) {
+	texts, inLines, err := messageTexts(bytes.TrimPrefix(body, []byte(byteOrderMark)), declaresLines)
 	if err != nil {
-		return nil, status.Errorf(codes.InvalidArgument, "body: %v; nothing was published", err)
+		return nil, 0, unreadable(err)
 	}
 
-	var all [][]byte
 	for text := range texts {
-		if len(all) == maxOrdered {
+		if count == maxOrdered {
 			problem := fmt.Sprintf("the request has more than %d messages; send fewer", maxOrdered)
-			return nil, httpError{http.StatusRequestEntityTooLarge, status.Error(codes.ResourceExhausted, problem)}
+			return nil, 0, httpError{http.StatusRequestEntityTooLarge, status.Error(codes.ResourceExhausted, problem)}
 		}
-		all = append(all, bytes.Trim(text, whiteSpace))
+		if inLines {
+			if err := checkLine(text, count); err != nil {
+				return nil, 0, unreadable(err)
+			}
+		}
+		count++
 	}
-	return all, nil
+	return texts, count, nil
+}
+
+func unreadable(cause error) error {
+	return status.Errorf(codes.InvalidArgument, "body: %v; nothing was published", cause)
+}
+
+// checkLine returns an error if the line breaks of NDJSON are not between its messages. That fails the whole request:
+// a consumer acknowledges refused messages, and would lose the valid ones in such lines.
+func checkLine(text []byte, index int) error {
+	const advice = `each message needs its own line, which ends with \n`
+
+	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
+	if string(text) == "{" {
+		return fmt.Errorf("message %d has several lines, and is not valid JSON; %s", index, advice)
+	}
+	if !bytes.HasPrefix(text, []byte("{")) {
+		return nil
+	}
+
+	length := bracketed(text)
+	gap, _, continues := bytes.Cut(text[length:], []byte("{"))
+	if length > 0 && continues && !bytes.Contains(gap, []byte(`"`)) {
+		const problem = "another message follows message %d without a line break; %s (with curl, use --data-binary)"
+		return fmt.Errorf(problem, index, advice)
+	}
+	return nil
 }
 
 // messageTexts chooses between the two forms of a body.
-func messageTexts(body []byte, declaresLines bool) (iter.Seq[[]byte], error) {
-	text := bytes.Trim(body, whiteSpace)
+func messageTexts(body []byte, declaresLines bool) (texts iter.Seq[[]byte], inLines bool, err error) {
+	text := trim(body)
 	if !bytes.HasPrefix(text, []byte("[")) {
-		return lineTexts(body), nil
+		return lineTexts(body), true, nil
 	}
 
 	length := bracketed(text)
 	if length == len(text) && text[length-1] == ']' {
-		return elementTexts(text[1 : length-1]), nil
+		return elementTexts(text[1 : length-1]), false, nil
 	}
 
 	// The first line of NDJSON can be a bad message that begins like an array.
 	endsInFirstLine := length > 0 && length <= bytes.IndexByte(text, '\n')
 	if declaresLines || endsInFirstLine {
-		return lineTexts(body), nil
+		return lineTexts(body), true, nil
 	}
-	return nil, cmp.Or(checkSyntax(text), errors.New("the array is incomplete"))
+	return nil, false, cmp.Or(checkSyntax(text), errors.New("the array is incomplete"))
 }
 
 // elementTexts returns the elements of an array without its brackets.
@@ -69,48 +102,47 @@ func elementTexts(list []byte) iter.Seq[[]byte] {
 			if c != ',' || n.open() {
 				continue
 			}
-			if !yield(list[start:i]) {
+			if !yield(trim(list[start:i])) {
 				return
 			}
 			start = i + 1
 		}
 
-		if !blank(list[start:]) {
-			yield(list[start:])
+		if last := trim(list[start:]); len(last) > 0 {
+			yield(last)
 		}
 	}
 }
 
-// lineTexts returns the messages of NDJSON. A message can have several lines if it is indented, as jq prints it.
+// lineTexts returns the messages of NDJSON. A message can have several lines if it is valid JSON, as jq prints it.
+// Nothing shows where an invalid one ends, so each of its lines counts as a message.
 func lineTexts(body []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		if phx.WellFormed(body) { // a body for /v1/publish, in any layout
-			yield(body)
-			return
-		}
-
 		for rest := body; len(rest) > 0; {
-			text := rest[:messageLength(rest)]
-			rest = rest[len(text):]
-			if !blank(text) && !yield(text) {
-				return
+			span := rest[:spanLength(rest)]
+			rest = rest[len(span):]
+
+			span = trim(span)
+			if bytes.Contains(span, []byte("\n")) && phx.WellFormed(span) {
+				if !yield(span) {
+					return
+				}
+				continue
+			}
+
+			for line := range bytes.Lines(span) {
+				if text := trim(line); len(text) > 0 && !yield(text) {
+					return
+				}
 			}
 		}
 	}
 }
 
-// messageLength returns the length of the first message of NDJSON. A message that was cut never closes its brackets,
-// so it also ends before a line that is not indented further than its first one.
-func messageLength(text []byte) (length int) {
+// spanLength returns the length of the lines until the brackets of the first one have closed, or until they cannot.
+func spanLength(text []byte) (length int) {
 	var n nesting
-	margin := indentation(text)
 	for line := range bytes.Lines(text) {
-		indent := indentation(line)
-		continues := indent > margin || blank(line) || line[indent] == '}'
-		if length > 0 && !continues {
-			break
-		}
-
 		length += len(line)
 		for _, c := range line {
 			n.read(c)
@@ -122,11 +154,9 @@ func messageLength(text []byte) (length int) {
 	return length
 }
 
-func indentation(line []byte) int { return len(line) - len(bytes.TrimLeft(line, " \t")) }
+func trim(text []byte) []byte { return bytes.Trim(text, whiteSpace) }
 
-func blank(text []byte) bool { return len(bytes.TrimLeft(text, whiteSpace)) == 0 }
-
-// bracketed returns the length of the array at the start of text, or 0 if it does not end.
+// bracketed returns the length of the array or object at the start of text, or 0 if it does not end.
 func bracketed(text []byte) int {
 	var n nesting
 	for i, c := range text {

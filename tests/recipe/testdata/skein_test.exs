@@ -98,7 +98,8 @@ defmodule SkeinTest do
 
     log =
       capture_log(fn ->
-        respond(expect(~w(a2 b1 c1)), 200, %{results: [@not_published, @unavailable, %{}]})
+        results = [@not_published, @unavailable, %{}]
+        respond(expect(~w(a2 b1 c1)), 503, Map.put(@unavailable, :results, results))
         :gen_tcp.close(expect(~w(a2)))
         confirm(~w(a3))
       end)

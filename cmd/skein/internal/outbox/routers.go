@@ -173,7 +173,7 @@ func (rs *routers) setOutcome(ctx context.Context, r *row, result *routerv1.Publ
 	r.outcome = published
 	rs.published.Add(1)
 	if warning := result.GetWarning(); warning != "" {
-		rs.log.WarnContext(ctx, "probably no client receives the row", "row", r.id, "warning", warning)
+		rs.log.WarnContext(ctx, "row published with a warning", "row", r.id, "warning", warning)
 	}
 }
 

@@ -332,8 +332,8 @@ type PublishResult struct {
 	// Cursor is the position of the message in the history of its topic; empty if the topic
 	// has no history.
 	Cursor string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Warning explains why probably no client receives the message, such as a topic without
-	// a namespace.
+	// Warning explains why clients may miss the message, such as a topic without a namespace,
+	// or a request that exceeds the history of the topic.
 	Warning       *string `protobuf:"bytes,4,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
