@@ -41,6 +41,8 @@ type divided struct {
 	viewers []*viewer
 	topics  []string
 
+	bookmarks []*bookmark
+
 	how      string
 	sides    map[string]side // by host; near if it is missing
 	names    int

@@ -17,10 +17,12 @@ type partitionPlan struct {
 	random     *rand.Rand
 	edgesAt    side // of the edges that come with new routers on the near side
 	seemsCrash bool // only the connections of at most half of the routers were reset
+	isolated   bool // the far side has had no edge, no new router, and at most half of the routers
 }
 
 // TestPartitionsUnderFaults divides fleets of two to nine hosts, while backends publish on both sides and processes
 // come and go. Every client must receive each acknowledged message, or load its state after it within the stated time.
+// When the network returns, no cursor from before the partition may recover without the messages of the near side.
 //
 // It accepts no silent loss. It does not draw the two cases of docs/reference/rare-failures.md: an edge of the near
 // side always survives, and no process starts beside routers whose loss looks like a crash.
@@ -55,6 +57,7 @@ func (p *partitionPlan) sleep(longest time.Duration) {
 
 func (p *partitionPlan) run() {
 	p.publishAt(pick(p.random, p.routers...))
+	p.setBookmarks()
 	p.begin()
 	p.traffic()
 	for range p.random.IntN(3) {
@@ -86,7 +89,8 @@ func (p *partitionPlan) begin() {
 		fmt.Sprint(k, " hosts are cut off"):       cutHosts,
 		fmt.Sprint(k, " whole hosts are cut off"): cutHosts,
 		fmt.Sprint(k, " routers are cut off without an edge"): func() {
-			p.seemsCrash = p.how != dropped && 2*k <= n
+			p.isolated = 2*k <= n
+			p.seemsCrash = p.how != dropped && p.isolated
 			p.divide(far, routers[:k], nil)
 		},
 		fmt.Sprint(k, " routers lose the other routers, but no edge"): func() {
@@ -150,12 +154,17 @@ func (p *partitionPlan) meanwhile() {
 		c["a router with its id replaces "+one.id+", which still runs"] = func() { p.startRouter(one.id, near) }
 	}
 	if !p.seemsCrash {
-		c["an edge starts on the far side"] = func() { p.watchNew(p.bootEdge(far)) }
+		c["an edge starts on the far side"] = func() {
+			p.isolated = false
+			p.watchNew(p.bootEdge(far))
+		}
 		c[one.id+" crashes, and restarts on the far side"] = func() {
+			p.isolated = false
 			p.crash(one)
 			p.startRouter(one.id, far)
 		}
 		c["a router comes and goes on the far side"] = func() {
+			p.isolated = false
 			visitor := p.startRouter("", far)
 			p.sleep(8 * time.Second)
 			p.publishAt(visitor)
@@ -193,6 +202,9 @@ func (p *partitionPlan) end() {
 			p.sleep(3 * time.Second)
 			p.crash(lost)
 		}
+		for name, exit := range exitsOfSuccessors {
+			c["a router of the near side "+name+", and the network returns"] = func() { p.returnAfter(exit) }
+		}
 		c["the far side reboots at its addresses"] = func() {
 			for _, r := range p.powerOff() {
 				p.reboot(r, near)
@@ -201,6 +213,24 @@ func (p *partitionPlan) end() {
 		}
 	}
 	p.choose(c)
+}
+
+// returnAfter lets the near side continue the topics of the far side, and lose a router just before the network returns.
+func (p *partitionPlan) returnAfter(exit func(*divided, *routerNode)) {
+	time.Sleep(time.Until(p.cutAt.Add(8*time.Second + p.size.timeouts.extra()))) // virtual time: it has taken over
+	successor := pick(p.random, p.routersOn(near)...)
+	p.passBookmarks(successor)
+	exit(p.divided, successor)
+	p.heal()
+
+	// If the edges have reached both sides all along, nothing shows the far side that the network is back.
+	if p.edgesAt == between {
+		return
+	}
+	if !p.isolated {
+		time.Sleep(returnTime + p.size.timeouts.extra()) // virtual time
+	}
+	p.readBookmarks(6 * time.Second)
 }
 
 // checkRecovery makes sure that notices have not replaced the deliveries, and that the rounds can end.

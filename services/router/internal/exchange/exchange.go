@@ -110,6 +110,7 @@ func New(opts Options) *Exchange {
 		Store: opts.Store, Sites: opts.Bridge, Trace: opts.Trace,
 		Members: x.members, Owners: x.owners, Peers: x.peers, Budget: &x.budget, Subscribers: x.audience,
 		Now: opts.Now, Wake: x.wake, Lock: x.inGroup, Deliver: x.deliver, Done: x.notDelivered,
+		Superseded: x.absence.Superseded,
 	}
 	x.logs = topiclog.New(logs)
 
@@ -179,9 +180,11 @@ func (x *Exchange) commit() (waits bool) {
 	if x.audience.Edges.Broken() {
 		x.absence.EdgeLost(now)
 	}
-	round := x.absence.Update(now)
-	if round {
+	doubt := x.absence.Update(now)
+	if doubt != ownership.DoubtNothing {
 		x.logs.Doubt()
+	}
+	if doubt == ownership.DoubtAll {
 		x.audience.Backends.Doubt(x.logs.Stored, x.absence.Notice(now).Explain())
 	}
 

@@ -28,15 +28,15 @@ func (x *Exchange) LinkUp(id string, link publish.Link) {
 		link.Control(rulesOf(x.logs.Rules()))
 	}
 
-	// A joining peer can become ready as soon as it has the list of edges, so these two reports precede that list.
+	// A peer that joins or returns can serve as soon as it has the list of edges, so these reports precede that list.
 	x.absence.LinkUp(id, x.opts.Now())
 	x.standby.LinkUp(id)
+	x.logs.Connected(id)
 
 	x.audience.Backends.LinkUp(id)
 	x.audience.Routers.LinkUp(id)
 	x.audience.Edges.LinkUp(id)
 	x.owners.LinkUp(id)
-	x.logs.Connected(id)
 	x.routes.LinkUp(id)
 }
 

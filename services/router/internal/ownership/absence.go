@@ -47,6 +47,7 @@ type Absence struct {
 	closed     map[string]bool           // those of them that have closed their link
 	view       ring.Ring                 // as of the last update
 	edgeLostAt time.Time
+	own        ownReturn
 
 	last      Round
 	abandoned []*absentee // the causes of a round at the next update
@@ -145,9 +146,9 @@ func (a *Absence) Abandoned(routers []*meshv1.Member, lostAt time.Time) {
 	}
 }
 
-// Update follows the links, the view and the time. It reports whether a round is due.
-func (a *Absence) Update(now time.Time) (round bool) {
-	if a.owners.Isolated && !a.owners.Tolerated {
+// Update follows the links, the view and the time. It reports which epochs must end now.
+func (a *Absence) Update(now time.Time) Doubt {
+	if a.cutOff() {
 		a.EdgeLost(now)
 	}
 	a.followLinks(now)
@@ -177,7 +178,15 @@ func (a *Absence) Update(now time.Time) (round bool) {
 	}
 
 	a.share(now)
-	return len(causes) > 0
+
+	outdated := a.followOwnReturn(now)
+	switch {
+	case len(causes) > 0:
+		return DoubtAll
+	case outdated:
+		return DoubtHistories
+	}
+	return DoubtNothing
 }
 
 // followLinks records the peers that this router has lost. It cannot tell what became of one that it has never

@@ -124,7 +124,9 @@ func (a *Absence) Learn(absent []*meshv1.AbsentRouter, now time.Time) {
 		known, merged := a.find(r.Member), a.merged()
 		alreadyMerged := merged != nil && r.fleet == 0 && since.Sub(merged.since) < Lately
 		switch {
-		case a.isSelf(r) || a.connected(r.Member) || a.hasEnded(r):
+		case a.isSelf(r):
+			a.own.noteMissed(since, now)
+		case a.connected(r.Member) || a.hasEnded(r):
 		case r.ID == "":
 			a.merge(r)
 		case known != nil:

@@ -182,7 +182,7 @@ func (f *fleet) update() {
 		if next, changed := r.members.Update(); changed && next.Hash() != r.owners.Ring.Hash() {
 			r.owners.Adopt(next, f.now)
 		}
-		if r.absence.Update(f.now) && !r.cutOff && r.owners.Ring.Has(r.GetId()) {
+		if r.absence.Update(f.now) == DoubtAll && !r.cutOff && r.owners.Ring.Has(r.GetId()) {
 			r.ends = append(r.ends, f.second())
 		}
 		r.standby.Update(r.reach, nil, f.now)

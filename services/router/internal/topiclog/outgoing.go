@@ -158,8 +158,10 @@ func (o *outgoing) send(l *movingLog, owner string) {
 		return
 	}
 
-	// If [Logs.Doubt] has made a new epoch due, it begins now, because the new owner would not know of that.
-	if o.config.limits(l.topic) != nil && o.memory.needsRenewal(l.keptLog) {
+	// A log that is in doubt gets its new epoch now, because the new owner would not know of that doubt.
+	leaves := owner != o.config.Owners.Self
+	superseded := leaves && o.config.Superseded != nil && o.config.Superseded(o.config.Now())
+	if o.config.limits(l.topic) != nil && (superseded || o.memory.needsRenewal(l.keptLog)) {
 		l.Log = o.memory.renew(l.topic, l.Log)
 		l.cursorEnds = o.memory.cursorEnds
 	}

@@ -27,6 +27,9 @@ import (
 // A router that restarts has no logs, and is forgotten. But one that has stopped joining before its first link has
 // served on another side, and may have taken logs over there. It counts as absent since the start.
 //
+// A router that comes and goes during an absence takes its own list with it, and the absent router does not miss it.
+// So this router then lists all groups.
+//
 // appended needs the lock of its group, and the other methods need exclusive access.
 type split struct {
 	config   *Config
@@ -44,6 +47,7 @@ const wholeGroup = ""
 type absence struct {
 	since  time.Time
 	view   uint64                       // the number of the first view without the router
+	knows  []ring.Member                // the routers of that time, which it misses itself if they are gone
 	topics [ring.Groups]map[string]bool // true if link has carried the topic since its last message
 	link   publish.Link                 // the link of the last report; nil before the first one
 }
@@ -59,11 +63,29 @@ func (s *split) reassign() {
 		left := m.ID != owners.Self && !owners.Ring.Has(m.ID)
 		vanished := left && s.config.Members.Router(m.ID).GetState() != meshv1.State_STATE_LEAVING
 		if vanished && s.absences[m] == nil {
-			s.absences[m] = &absence{since: s.config.Now(), view: owners.Views}
+			knows := slices.AppendSeq(slices.Clone(owners.Before.Members()), maps.Keys(s.absences))
+			s.absences[m] = &absence{since: s.config.Now(), view: owners.Views, knows: knows}
+		}
+		if left {
+			s.coverVisit(m)
 		}
 	}
 
 	s.report(s.inView)
+}
+
+// coverVisit lists all groups for the absent routers that have never met a departed one.
+func (s *split) coverVisit(departed ring.Member) {
+	for m, a := range s.absences {
+		reachable := s.config.Peers[m.ID].Link != nil // it sees the departure itself
+		if m == departed || reachable || slices.Contains(a.knows, departed) {
+			continue
+		}
+
+		for group := range a.topics {
+			set(&a.topics[group], wholeGroup, false)
+		}
+	}
 }
 
 func (s *split) inView(m ring.Member) bool { return slices.Contains(s.config.Owners.Ring.Members(), m) }

@@ -66,6 +66,19 @@ func TestLogThatOvertakesTheListEnds(t *testing.T) {
 	equal(t, "the cursor of the quiet topic", other.after("quiet", quiet), "")
 }
 
+func TestSupersededLogIsRenewedBeforeItMoves(t *testing.T) {
+	for superseded, want := range map[bool]string{true: "lost", false: ""} {
+		f := newFleet(Config{Limits: all}, Config{Limits: all})
+		cutOff, other := f.routers[0], f.routers[1]
+		cursor := cutOff.publish("quiet", "first", 1)
+
+		cutOff.config.Superseded = func(time.Time) bool { return superseded }
+		f.moveTo(1)
+		f.run(2 * WaitTime)
+		equal(t, "the cursor after the move", other.after("quiet", cursor), want)
+	}
+}
+
 func TestRouterLearnsOfMessagesBeyondTheLimitsOfTheList(t *testing.T) {
 	for name, exceed := range map[string]func(*fleet){
 		"time":   func(f *fleet) { f.run(2 * bypassTime) },

@@ -1,0 +1,76 @@
+package ownership
+
+import (
+	"slices"
+	"time"
+)
+
+// Doubt is what a router must distrust after an update.
+type Doubt int
+
+const (
+	// DoubtNothing leaves all epochs as they are.
+	DoubtNothing Doubt = iota
+	// DoubtHistories ends the epochs of this router's histories in memory, because it has returned from a partition.
+	DoubtHistories
+	// DoubtAll is a round. It ends these epochs, and also reaches the subscribers of topics without a history.
+	DoubtAll
+)
+
+// ownReturn follows the times in which the fleet has served without this router.
+//
+// The other routers have continued its topics meanwhile. Those that are still there when it returns report these
+// topics. One that is gone reports nothing, so any history here may be outdated, and must not wait for the next round.
+type ownReturn struct {
+	isolatedSince time.Time // zero unless this router is cut off for longer than its peers tolerate
+
+	// A peer or an edge has reported this router as absent, which shows that a partition has healed.
+	missedSince time.Time // when that absence began
+	gatheredAt  time.Time // when all routers that run will have connected; zero if no report is pending
+}
+
+// noteMissed handles a report that this router has been absent since a time.
+func (o *ownReturn) noteMissed(since, now time.Time) {
+	pending := !o.gatheredAt.IsZero()
+	if !pending {
+		o.gatheredAt = now.Add(GatherTime)
+	}
+	if !pending || since.Before(o.missedSince) {
+		o.missedSince = since
+	}
+}
+
+// followOwnReturn reports whether this router has just returned, and misses a router that may have continued its
+// histories.
+func (a *Absence) followOwnReturn(now time.Time) (outdated bool) {
+	o := &a.own
+	if a.cutOff() {
+		if o.isolatedSince.IsZero() {
+			o.isolatedSince = now
+		}
+		return false
+	}
+
+	// An isolation outlasts its cause by GatherTime, so the first read after it needs no further wait.
+	if !o.isolatedSince.IsZero() {
+		*o = ownReturn{}
+		return len(a.causingRounds()) > 0
+	}
+
+	if o.gatheredAt.IsZero() || now.Before(o.gatheredAt) {
+		return false
+	}
+	o.gatheredAt = time.Time{}
+	lostInThatPartition := func(r *absentee) bool { return o.missedSince.Sub(r.lostAt) < Lately }
+	return slices.ContainsFunc(a.causingRounds(), lostInThatPartition)
+}
+
+func (a *Absence) cutOff() bool { return a.owners.Isolated && !a.owners.Tolerated }
+
+// Superseded reports whether this router is still cut off, and an absent router may have continued its histories.
+// A history that moves now would escape the doubt at the end of the isolation.
+func (a *Absence) Superseded(now time.Time) bool {
+	since := a.own.isolatedSince
+	othersMayHaveBegun := !since.IsZero() && now.Sub(since) >= YieldTime
+	return othersMayHaveBegun && len(a.causingRounds()) > 0
+}
