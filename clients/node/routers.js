@@ -6,13 +6,14 @@ import grpc from "@grpc/grpc-js";
 import { fromJSON } from "@grpc/proto-loader";
 import { CONNECT_TIMEOUT, Connection } from "./connection.js";
 import descriptors from "./dist/descriptors.js";
+import { checked } from "./handler.js";
 import { limitHandshakes } from "./handshake.js";
 import { Hedging } from "./hedging.js";
 import { pause } from "./pause.js";
 import { bearer, secureContext } from "./secrets.js";
 
 const definition = fromJSON(descriptors, { defaults: true, longs: Number });
-export const handlerService = definition["skein.handler.v1.ChannelHandler"];
+export const handlerService = checked(definition["skein.handler.v1.ChannelHandler"]);
 
 // The methods of the two services have different names, so they share one connection.
 const RouterService = grpc.makeGenericClientConstructor({ ...definition["skein.router.v1.RouterService"], ...definition["skein.presence.v1.PresenceService"] }, "");

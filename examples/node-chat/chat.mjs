@@ -2,9 +2,8 @@
 // when a client joins a room or sends a message.
 
 import { createHmac, randomBytes, randomUUID, timingSafeEqual } from "node:crypto";
-import { fileURLToPath } from "node:url";
 import grpc from "@grpc/grpc-js";
-import { loadSync } from "@grpc/proto-loader";
+import { handlerService } from "@skein-mesh/server";
 import { servePage } from "./page.mjs";
 
 const HISTORY_LENGTH = 20;
@@ -104,13 +103,8 @@ const unary = (method) => (call, callback) => {
   }
 };
 
-const definition = loadSync("skein/handler/v1/handler.proto", {
-  includeDirs: [fileURLToPath(new URL("../../proto", import.meta.url))],
-});
-const { ChannelHandler } = grpc.loadPackageDefinition(definition).skein.handler.v1;
-
 const server = new grpc.Server();
-server.addService(ChannelHandler.service, { join: unary(join), push: unary(push), leave: unary(() => ({})) });
+server.addService(handlerService, { join: unary(join), push: unary(push), leave: unary(() => ({})) });
 const listen = process.env.CHAT_LISTEN ?? "127.0.0.1:50051";
 server.bindAsync(listen, grpc.ServerCredentials.createInsecure(), (problem) => {
   if (problem) throw problem;

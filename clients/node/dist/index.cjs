@@ -139,7 +139,23 @@ Response":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"
 ndleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"fields":{}},"Occu\
 pancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"type":{"type":"string","id":2},"time":{"type":"google.prot\
 obuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"typ\
-e_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var import_node_timers2=require("node:timers");var HANDSHAKE_TIMEOUT=2e4;var PROBE_DELAY=6e4;function limitHandshakes(credentials){const _createSecureConnector=(...args)=>limited(
+e_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var import_node_console2=__toESM(require("node:console"),1);var PACKAGE="skein.handler.v1";var scalars={string:{wanted:"a string",accepts:value=>typeof value==="string"||isWhole(value)},bytes:{wanted:"a Uint8Array",accepts:value=>value instanceof
+Uint8Array||typeof value==="string"},bool:{wanted:"true or false",accepts:value=>typeof value==="boolean"}};var number={wanted:"a number",accepts:value=>isNumeric(
+value)};var isWhole=value=>Number.isInteger(value)||typeof value==="bigint";var isNumeric=value=>Number.isFinite(value)||typeof value==="bigint"||isDigits(value);
+var isDigits=value=>typeof value==="string"&&/^-?\d+$/.test(value);function checked(service){const methods=Object.entries(service).map(([name,method])=>{if(name===
+"Leave")return[name,method];const type=`${name}Response`;const responseSerialize=response=>{try{checkMessage(response,type,type)}catch(error){import_node_console2.default.
+error(`@skein-mesh/server: the call ${name} fails: ${error.message}`);throw error}return method.responseSerialize(response)};return[name,{...method,responseSerialize}]});
+return Object.fromEntries(methods)}function fieldsOf(type){const fullName=type.includes(".")?type:`${PACKAGE}.${type}`;let found=descriptors_default;for(const name of fullName.
+split("."))found=found?.nested?.[name];return found?.fields}function checkMessage(message2,type,path){if(!isPlain(message2))throw new TypeError(`${path} must be\
+ a plain object, got ${describe(message2)}`);const fields=fieldsOf(type)??{};for(const[name,value]of Object.entries(message2)){if(!Object.hasOwn(fields,name)){throw new TypeError(
+`${path} has no field ${name}; its fields are: ${Object.keys(fields).join(", ")||"none"}`)}if(value!==void 0&&value!==null)checkField(value,fields[name],`${path}\
+.${name}`)}}function checkField(value,{type,rule},path){if(rule==="repeated"){if(!Array.isArray(value))throw new TypeError(`${path} must be an array, got ${describe(
+value)}`);for(const[i,item]of value.entries())checkField(item,{type},`${path}[${i}]`);return}if(fieldsOf(type)){checkMessage(value,type,path);return}const{wanted,
+accepts}=scalars[type]??number;if(!accepts(value))throw new TypeError(`${path} must be ${wanted}, got ${describe(value)}`)}function isPlain(value){if(typeof value!==
+"object"||value===null)return false;const prototype=Object.getPrototypeOf(value);return prototype===null||Object.getPrototypeOf(prototype)===null}function describe(value){
+if(value===void 0||value===null||typeof value==="boolean")return String(value);if(typeof value!=="object")return`a ${typeof value}`;if(value instanceof Promise)
+return"a promise; await it";if(value instanceof Error)return"an Error; pass it to the callback as the first argument";return`an instance of ${value.constructor?.
+name}`}var import_node_timers2=require("node:timers");var HANDSHAKE_TIMEOUT=2e4;var PROBE_DELAY=6e4;function limitHandshakes(credentials){const _createSecureConnector=(...args)=>limited(
 credentials._createSecureConnector(...args));return Object.assign(Object.create(credentials),{_createSecureConnector})}function limited(connector){let destroyed=false;
 let abandon=()=>{};const overrides={async connect(socket){if(destroyed)throw new Error("the client is closed");let secured;abandon=()=>{if(secured?.bytesRead)return;
 (secured??socket).on("error",()=>{}).destroy(new Error("no response to the handshake"))};(0,import_node_timers2.setTimeout)(abandon,HANDSHAKE_TIMEOUT).unref();socket.
@@ -152,11 +168,11 @@ void attempt.outcome.then(()=>{(0,import_node_timers3.clearTimeout)(timer);resol
 "apiKey has only white space");if(key.includes("\n")){throw new TypeError("apiKey has several lines; if its file has several keys, pass the last one")}throw new TypeError(
 "apiKey has a character that is not printable ASCII")}function secureContext(options){let reason;try{return(0,import_node_tls.createSecureContext)(options)}catch(error){
 const{code,message:message2}=error;if(!code?.startsWith("ERR_INVALID_ARG_"))throw error;reason={code,message:message2.replace(/\. Received .*/s,"")}}throw Object.
-assign(new TypeError(`tls: ${reason.message}`),{code:reason.code})}var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
-var RouterService=import_grpc_js2.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.Presence\
-Service"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"s\
-tring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var MAX_BROKEN=3;var PING_TIMEOUT=2e3;var READS=new Set(["history","list","count","i\
-sOnline"]);var channelOptions={"grpc-node.flow_control_window":2**20,"grpc.max_receive_message_length":MAX_MESSAGE_SIZE,"grpc.max_send_message_length":MAX_MESSAGE_SIZE,
+assign(new TypeError(`tls: ${reason.message}`),{code:reason.code})}var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=checked(definition["skein.handler.v1.Channe\
+lHandler"]);var RouterService=import_grpc_js2.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence\
+.v1.PresenceService"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{
+type:"string",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var MAX_BROKEN=3;var PING_TIMEOUT=2e3;var READS=new Set(["history","list","co\
+unt","isOnline"]);var channelOptions={"grpc-node.flow_control_window":2**20,"grpc.max_receive_message_length":MAX_MESSAGE_SIZE,"grpc.max_send_message_length":MAX_MESSAGE_SIZE,
 "grpc.keepalive_time_ms":1e4,"grpc.dns_min_time_between_resolutions_ms":1e3,"grpc.initial_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};function proxyVariable(target){
 const variable=["grpc_proxy","https_proxy","http_proxy"].find(name=>process.env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().
 replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,"");if(/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.test(host))return void 0;return ownNames().
@@ -198,7 +214,7 @@ call.cancel();attempt.call.on("error",()=>{});signal.addEventListener("abort",ca
 address,connection,hint},deadline,begin){let sent=false;const call=connection.start((client,credentials)=>begin(client,{deadline,credentials}),()=>{sent=true;clearTimeout(
 timer)});let late=false;const timer=setTimeout(()=>{late=true;call.cancel()},CONNECT_TIMEOUT);const fail=({code,details:message2,metadata})=>{clearTimeout(timer);
 if(late)return connectError({address,hint});const[status]=metadata.get("grpc-status-details-bin");const declined=message2.startsWith("No connection established");
-if(declined)message2+=hint;return statusError({code,message:message2,details:status?Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var import_node_console2=__toESM(require("node:console"),1);var import_node_perf_hooks2=require("node:perf_hooks");var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEMENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var MOVE_PATIENCE=1e4;
+if(declined)message2+=hint;return statusError({code,message:message2,details:status?Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var import_node_console3=__toESM(require("node:console"),1);var import_node_perf_hooks2=require("node:perf_hooks");var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEMENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var MOVE_PATIENCE=1e4;
 var SILENCE=15;var MAX_SILENCE=240;var STEADY_TIME=1e3;var QUIET_ROUNDS=6;function watched(routers,silence){let limit=silence;return{count:routers.count,closing:routers.
 closing,current:()=>routers.current(),async*receive(router,method,request,signal){const silent=new AbortController;let seconds=0;let due=true;const ticks=setInterval(
 ()=>due&&++seconds>limit&&silent.abort(),1e3).unref();const end=()=>silent.abort();signal.addEventListener("abort",end);try{for await(const response of routers.
@@ -222,7 +238,7 @@ signal,onInterrupted}){const stop=AbortSignal.any([routers.closing,...signal?[si
 const began=import_node_perf_hooks2.performance.now();let active=false;let last;for await(const response of routers.receive(router,method,request(),stop)){if(stop.
 aborted)return;active||=Boolean(response.subscribed??response.state);last=response;if(!response.error)yield response}const error=last?.error;if(finalCodes.has(error.
 code))throw error.during(`${method} through ${router.address}`);if(lossCodes.has(error.code)||import_node_perf_hooks2.performance.now()-began>=STEADY_TIME)brief=
-0;failures=active?brief++:failures+1;if(onInterrupted)await onInterrupted(error);else if(failures===QUIET_ROUNDS*routers.count){import_node_console2.default.warn(
+0;failures=active?brief++:failures+1;if(onInterrupted)await onInterrupted(error);else if(failures===QUIET_ROUNDS*routers.count){import_node_console3.default.warn(
 `@skein-mesh/server: ${method} through ${router.address} keeps failing, retrying: ${error.message}`)}if(!active||!lossCodes.has(error.code))router.failover();if(active||
 failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#extra;#allowDuplicates;constructor(addresses2,options={}){
 checkOptions("Client",options);const{tls:tls2,apiKey:apiKey2,insecure:insecure2=false,timeout,failureTimeout,allowDuplicates=false}=options;this.#extra=extraPatience(

@@ -145,7 +145,10 @@ export interface PresenceChange {
   leaves: Presence[];
 }
 
-/** The service `skein.handler.v1.ChannelHandler`, for `addService` of a gRPC server. */
+/**
+ * The service `skein.handler.v1.ChannelHandler`, for `addService` of a gRPC server. A call fails, and the package prints
+ * the cause, unless its response is a plain object with only the fields of its message.
+ */
 export const handlerService: ServiceDefinition;
 
 /** The response of the method `connect` of {@link handlerService}. */
