@@ -91,12 +91,14 @@ type PresenceChange struct {
 }
 
 // WatchPresences returns the online users of a topic, and then each change. After an
-// interruption it continues with the complete list. It ends like [Client.Subscribe], and
-// logs a warning with the default logger of package slog if it keeps failing.
+// interruption it continues with the complete list, so nothing is lost. It ends when ctx
+// ends, or with an error if it is invalid or not allowed. If it keeps failing, it logs a
+// warning with the default logger of package slog.
 func (c *Client) WatchPresences(ctx context.Context, topic string) iter.Seq2[PresenceChange, error] {
 	return func(yield func(PresenceChange, error) bool) {
-		interrupted := func(err error, failures int) {
+		interrupted := func(err error, failures int) error {
 			c.warnOnce(ctx, failures, fmt.Errorf("watch the online users of %q: %w", topic, err))
+			return nil
 		}
 		err := c.follow(ctx, interrupted, func(r router) (bool, error) { return watch(ctx, r, topic, yield) })
 		if err != nil {

@@ -15,7 +15,11 @@ import (
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
-// Subscription selects the messages to receive.
+// ErrLost is in the error that ends a subscription whose messages may be lost, if [Subscription] has no function for
+// that case.
+var ErrLost = errors.New("messages may be lost")
+
+// Subscription selects the messages to receive. Its functions run on the goroutine that ranges over the messages.
 type Subscription struct {
 	Topics []string // topics, prefixes followed by *, such as "room:*", or "*" for all topics
 
@@ -24,20 +28,24 @@ type Subscription struct {
 	// interruption, it continues after the last message that it has delivered.
 	Since map[string]string
 
-	// OnSubscribed, if set, is called with the id of the router each time the
-	// subscription becomes active. All later messages are delivered. OnInterrupted, if
-	// set, is called when the subscription is interrupted, and when a further attempt
-	// fails. Messages between the two calls may be lost, except those of topics in Since.
-	// A planned stop of a router is no interruption if another router takes over.
-	// OnGap, if set, is called when messages of such a topic are lost, because its history
-	// does not have them any more, or when messages of any topic were erased before they
-	// arrived. All later messages are delivered, so reload the state of the topic in this
-	// function. All functions run on the goroutine that ranges over
-	// the messages. Without OnInterrupted, a subscription that keeps failing logs a warning
-	// with the default logger of package slog.
-	OnSubscribed  func(router string)
+	// OnSubscribed, if set, is called with the id of the router each time the subscription becomes active. All later
+	// messages are delivered.
+	OnSubscribed func(router string)
+
+	// OnInterrupted is called when the subscription is interrupted, and when a further attempt fails. Messages until it
+	// is active again may be lost, except those of topics in Since. A planned stop of a router is no interruption if
+	// another router takes over.
+	//
+	// Without it, an interruption that can cost messages ends the subscription with [ErrLost]. If other attempts keep
+	// failing, the default logger of package slog gets a warning.
 	OnInterrupted func(err error)
-	OnGap         func(topic string)
+
+	// OnGap is called when messages of a topic in Since are lost, because its history does not have them any more, or
+	// when messages of any topic were erased before they arrived. All later messages are delivered, so reload the state
+	// of the topic in this function.
+	//
+	// Without it, a gap in a topic of Since ends the subscription with [ErrLost].
+	OnGap func(topic string)
 }
 
 func (s Subscription) topics() (topics []*routerv1.TopicSubscription) {
@@ -53,19 +61,28 @@ func (s Subscription) topics() (topics []*routerv1.TopicSubscription) {
 // Subscribe returns the messages of a subscription. When a router fails or shuts down,
 // Subscribe continues with another router; after a planned stop, no message is lost or
 // repeated. It ends without an error when ctx ends. An error is always the last value, and
-// means that the subscription is invalid or not allowed. If the loop is too slow, the
-// subscription is interrupted and started again.
+// means that the subscription is invalid or not allowed, or it is [ErrLost]. A loop that is
+// too slow interrupts the subscription.
 func (c *Client) Subscribe(ctx context.Context, s Subscription) iter.Seq2[Message, error] {
 	return func(yield func(Message, error) bool) {
-		h := handler{s, yield}
-		l := subscription.New(s.topics(), c.patience.Extend(movePatience), c.patience, h)
-		interrupted := func(err error, failures int) {
-			for _, err := range l.Failed(err) {
-				h.report(err)
+		patience := c.patience.Extend(movePatience)
+		if s.OnInterrupted == nil { // giving up is final, so it waits for as long as a router can continue it
+			patience = subscription.KeepTime
+		}
+
+		h := &handler{Subscription: s, yield: yield}
+		l := subscription.New(s.topics(), patience, c.patience, h)
+		h.listener = l
+		interrupted := func(err error, failures int) error {
+			for _, cause := range l.Failed(err) {
+				if err := h.interrupted(cause); err != nil {
+					return err
+				}
 			}
 			if s.OnInterrupted == nil {
 				c.warnOnce(ctx, failures, err)
 			}
+			return nil
 		}
 
 		err := c.follow(ctx, interrupted, func(r router) (bool, error) { return l.Listen(ctx, r.open) })
@@ -84,8 +101,9 @@ func (r router) open(ctx context.Context, request *routerv1.SubscribeRequest) (s
 // it fails, and reports whether it was active. follow returns an error if further attempts
 // would fail as well, and nil when ctx ends or the caller left the range loop.
 // interrupted receives each error, and the number of attempts that have failed in a row.
+// An error that it returns ends the stream for good.
 func (c *Client) follow(
-	ctx context.Context, interrupted func(err error, failures int), listen func(router) (active bool, err error),
+	ctx context.Context, interrupted func(err error, failures int) error, listen func(router) (active bool, err error),
 ) error {
 	failures := 0
 	brief := 0 // confirmed streams in a row that failed before steadyTime
@@ -110,7 +128,9 @@ func (c *Client) follow(
 			failures = brief
 			brief++
 		}
-		interrupted(err, failures)
+		if err := interrupted(err, failures); err != nil {
+			return fmt.Errorf("through %s: %w", c.router(current).address, err)
+		}
 
 		keepRouter := active && subscription.Lost(err)
 		if !keepRouter {
@@ -153,18 +173,29 @@ const movePatience = 10 * time.Second
 type handler struct {
 	Subscription
 
-	yield func(Message, error) bool
+	yield    func(Message, error) bool
+	listener *subscription.Listener
 }
 
-func (h handler) report(err error) {
-	if err != nil && h.OnInterrupted != nil {
-		h.OnInterrupted(err)
+// interrupted returns an error if the caller would miss messages without learning of it.
+func (h *handler) interrupted(cause error) error {
+	switch {
+	case h.OnInterrupted != nil:
+		h.OnInterrupted(cause)
+	case h.listener.CanMiss():
+		return fmt.Errorf("%w after an interruption (%w); to continue after one, set OnInterrupted", ErrLost, cause)
 	}
+	return nil
 }
 
 // Subscribed implements [subscription.Handler].
-func (h handler) Subscribed(router string, lost error) error {
-	h.report(lost)
+func (h *handler) Subscribed(router string, lost error) error {
+	if lost != nil {
+		if err := h.interrupted(lost); err != nil {
+			return err
+		}
+	}
+
 	if h.OnSubscribed != nil {
 		h.OnSubscribed(router)
 	}
@@ -172,14 +203,21 @@ func (h handler) Subscribed(router string, lost error) error {
 }
 
 // Gap implements [subscription.Handler].
-func (h handler) Gap(topic string) {
+func (h *handler) Gap(topic string) error {
 	if h.OnGap != nil {
 		h.OnGap(topic)
+		return nil
 	}
+
+	_, hasCursor := h.Since[topic]
+	if !hasCursor && h.OnInterrupted != nil { // a router reports an erasure as an interruption too
+		return nil
+	}
+	return fmt.Errorf("%w, because the history of %q has a gap; to continue after one, set OnGap", ErrLost, topic)
 }
 
 // Message implements [subscription.Handler].
-func (h handler) Message(m *routerv1.Message) error {
+func (h *handler) Message(m *routerv1.Message) error {
 	wantsMore := h.yield(decode(m), nil)
 	if !wantsMore {
 		return errStopped
@@ -187,11 +225,11 @@ func (h handler) Message(m *routerv1.Message) error {
 	return nil
 }
 
-// final reports whether another attempt would fail as well.
+// final reports whether a stream must not be opened again, because it would fail as well or hide a loss.
 func final(err error) bool {
 	switch status.Code(err) { //nolint:exhaustive // the other errors are temporary
 	case codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied, codes.Unimplemented:
 		return true
 	}
-	return false
+	return errors.Is(err, ErrLost)
 }

@@ -66,7 +66,7 @@ export interface Receipt {
   owner: string;
   /** The position of the message in the history of its topic; empty if it has none. */
   cursor: string;
-  /** Why the message probably reaches no client, such as a topic without a namespace. */
+  /** Why clients may miss the message, such as a topic without a namespace. */
   warning?: string;
 }
 
@@ -101,14 +101,16 @@ export interface Subscription {
   /**
    * Called when the subscription is interrupted, and when a further attempt fails. Messages until
    * the next `onSubscribed` may be lost, except those of topics in `since`. A planned stop of a
-   * router is no interruption if another router takes over. Without this function, a subscription
-   * that keeps failing prints a warning.
+   * router is no interruption if another router takes over. Without this function, an interruption
+   * that can cost messages ends the loop with the error `DATA_LOSS`, and other attempts that keep
+   * failing print a warning.
    */
   onInterrupted?: (error: SkeinError) => void | Promise<void>;
   /**
    * Called when messages of a topic in `since` are lost, because its history does not have them any
    * more, or when messages of any topic were erased before they arrived.
    * All later messages are delivered, so reload the state of the topic in this function.
+   * Without it, a gap in a topic of `since` ends the loop with the error `DATA_LOSS`.
    */
   onGap?: (topic: string) => void | Promise<void>;
 }
@@ -187,8 +189,8 @@ export class Client {
 
   /**
    * Returns the messages of topics until the loop ends, `signal` is aborted or the client is closed.
-   * When a router fails or shuts down, the subscription continues with another router. It throws only
-   * if it is invalid or not allowed.
+   * When a router fails or shuts down, the subscription continues with another router. It throws if it
+   * is invalid or not allowed, or if messages may be lost and it has no `onInterrupted` or `onGap` for that.
    */
   subscribe(subscription: Subscription): AsyncGenerator<Message, void, void>;
 

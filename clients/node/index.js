@@ -162,7 +162,9 @@ export class Client {
       pending.length = 0;
       return { topic };
     };
-    for await (const { state, more, joins, leaves } of stream(this.#routers, "watch", request, options)) {
+    const { signal, onInterrupted } = options;
+    const changes = stream(this.#routers, "watch", request, { signal, onInterrupted, warns: !onInterrupted });
+    for await (const { state, more, joins, leaves } of changes) {
       pending.push(joins);
       if (!more) yield { state, joins: pending.splice(0).flat().map(presence), leaves: leaves.map(presence) };
     }

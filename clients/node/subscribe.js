@@ -3,6 +3,7 @@
 import console from "node:console";
 import { performance } from "node:perf_hooks";
 import { pause } from "./pause.js";
+import { SkeinError } from "./routers.js";
 
 /**
  * @typedef {import("./index.js").Subscription} Subscription
@@ -18,6 +19,9 @@ import { pause } from "./pause.js";
  * @property {boolean} [state]
  * @property {Failure} [error] only in the last one
  *
+ * @typedef {Pick<Subscription, "signal" | "onInterrupted"> & {warns?: boolean}} StreamOptions With warns, a stream
+ *   that keeps failing prints a warning.
+ *
  * @typedef {{address: string, failover(): void}} Router
  * @typedef {object} Routers
  * @property {number} count
@@ -32,6 +36,8 @@ const finalCodes = new Set(["INVALID_ARGUMENT", "UNAUTHENTICATED", "PERMISSION_D
 const lossCodes = new Set(["RESOURCE_EXHAUSTED", "ABORTED"]);
 // For this many milliseconds, a subscription that has moved may look for a router without an interruption.
 const MOVE_PATIENCE = 10_000;
+// Routers keep such a subscription for this many milliseconds.
+const KEEP_TIME = 60_000;
 // After this many seconds without a heartbeat, a stream counts as broken. The pings of gRPC end at a proxy. The time
 // doubles until a message arrives, because a large one may need longer.
 const SILENCE = 15;
@@ -131,6 +137,18 @@ class Interruptions {
 }
 
 /**
+ * lost returns the error that ends a subscription whose caller has no function for a loss.
+ * @param {string} explanation
+ * @returns {Error}
+ */
+const lost = (explanation) => new SkeinError(`subscribe: messages may be lost${explanation}`, { code: "DATA_LOSS" });
+
+/** @type {(cause: Error) => never} */
+const failAfterInterruption = (cause) => {
+  throw lost(` after an interruption (${cause.message}); to continue after one, pass onInterrupted`);
+};
+
+/**
  * subscribe yields the messages of a subscription, as the routers send them.
  * @param {Routers} routers
  * @param {Subscription} subscription
@@ -140,7 +158,17 @@ class Interruptions {
 export async function* subscribe(routers, subscription, extra = 0) {
   const { topics = [], since = {}, signal, onSubscribed, onInterrupted, onGap } = subscription;
   const cursors = new Map(Object.entries(since));
-  const interruptions = new Interruptions(onInterrupted, MOVE_PATIENCE + extra);
+  const lacksCursor = topics.some((pattern) => !cursors.has(pattern));
+  // Giving up is final, so it waits for as long as a router can continue the subscription.
+  const interruptions = onInterrupted
+    ? new Interruptions(onInterrupted, MOVE_PATIENCE + extra)
+    : new Interruptions(lacksCursor ? failAfterInterruption : undefined, KEEP_TIME);
+  /** @param {string} topic */
+  const reportGap = async (topic) => {
+    if (onGap) return onGap(topic);
+    const reported = onInterrupted && !cursors.has(topic); // a router reports an erasure as an interruption too
+    if (!reported) throw lost(`, because the history of "${topic}" has a gap; to continue after one, pass onGap`);
+  };
   let resumeToken = "";
   const request = () => ({
     topics: [
@@ -158,10 +186,11 @@ export async function* subscribe(routers, subscription, extra = 0) {
     confirmed = true;
     return onSubscribed?.(router);
   };
-  /** @type {Subscription} */
+  /** @type {StreamOptions} */
   const options = {
     signal,
-    onInterrupted: onInterrupted && ((error) => (confirmed ? interruptions.failed(error) : onInterrupted(error))),
+    onInterrupted: (error) => (confirmed ? interruptions.failed(error) : onInterrupted?.(error)),
+    warns: !onInterrupted,
   };
   for await (const response of stream(watched(routers, SILENCE + extra / 1000), "subscribe", request, options)) {
     const { subscribed, resumed, erased, message, moving } = response;
@@ -180,10 +209,10 @@ export async function* subscribe(routers, subscription, extra = 0) {
       empty.delete(resumed.topic);
       const gap = !resumed.recovered;
       if (!confirmed && (gap || empty.size === 0)) await confirm();
-      if (gap) await onGap?.(resumed.topic);
+      if (gap) await reportGap(resumed.topic);
     } else if (erased) {
       if (!confirmed) await confirm();
-      await onGap?.(erased.topic);
+      await reportGap(erased.topic);
     } else if (moving) {
       interruptions.moving = true;
     }
@@ -195,10 +224,10 @@ export async function* subscribe(routers, subscription, extra = 0) {
  * @param {Routers} routers
  * @param {string} method
  * @param {() => object} request
- * @param {Pick<Subscription, "signal" | "onInterrupted">} options
+ * @param {StreamOptions} options
  * @returns {AsyncGenerator<Response, void, void>}
  */
-export async function* stream(routers, method, request, { signal, onInterrupted }) {
+export async function* stream(routers, method, request, { signal, onInterrupted, warns }) {
   const stop = AbortSignal.any([routers.closing, ...(signal ? [signal] : [])]);
   for (let failures = 0, brief = 0; !stop.aborted; ) {
     const router = routers.current();
@@ -216,8 +245,8 @@ export async function* stream(routers, method, request, { signal, onInterrupted 
     // A router can confirm each attempt and then fail, as when it cannot read the history of one topic.
     if (lossCodes.has(error.code) || performance.now() - began >= STEADY_TIME) brief = 0;
     failures = active ? brief++ : failures + 1;
-    if (onInterrupted) await onInterrupted(error);
-    else if (failures === QUIET_ROUNDS * routers.count) {
+    await onInterrupted?.(error);
+    if (warns && failures === QUIET_ROUNDS * routers.count) {
       console.warn(`@skein-mesh/server: ${method} through ${router.address} keeps failing, retrying: ${error.message}`);
     }
     if (!active || !lossCodes.has(error.code)) router.failover();

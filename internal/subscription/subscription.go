@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -22,6 +23,9 @@ const (
 	maxSilence = 4 * time.Minute
 )
 
+// KeepTime is how long routers keep a subscription that has moved.
+const KeepTime = time.Minute
+
 // Errors of streams that end without an error of the router.
 var (
 	ErrSilent = status.Error(codes.Unavailable, "the router has stopped responding")
@@ -33,7 +37,7 @@ type Handler interface {
 	// Subscribed begins each stream. If messages may be lost, lost is the error that was withheld.
 	Subscribed(router string, lost error) error
 	// Gap reports that a history no longer has the messages after the cursor, or that missed ones were erased.
-	Gap(topic string)
+	Gap(topic string) error
 	Message(m *routerv1.Message) error
 }
 
@@ -95,6 +99,13 @@ func New(topics []*routerv1.TopicSubscription, patience time.Duration, timeout *
 
 // Moving reports whether the last router has announced that another one keeps the subscription.
 func (l *Listener) Moving() bool { return l.moving }
+
+// CanMiss reports whether an interruption can cost messages without a call of [Handler.Gap]. That needs a topic without
+// a cursor, and a confirmation, before which the application was promised nothing.
+func (l *Listener) CanMiss() bool {
+	lacksCursor := func(t *routerv1.TopicSubscription) bool { return l.cursors[t.GetPattern()] == nil }
+	return l.confirmed && slices.ContainsFunc(l.topics, lacksCursor)
+}
 
 // Failed takes the error of each attempt, and returns the errors to report, the oldest first. It withholds them while
 // the subscription may continue without a loss. Without the announcement of a move, which a slow reader can miss, the
@@ -177,7 +188,7 @@ func (l *Listener) handle(response *routerv1.SubscribeResponse) error {
 		if err := l.confirm(); err != nil {
 			return err
 		}
-		l.handler.Gap(kind.Erased.GetTopic())
+		return l.handler.Gap(kind.Erased.GetTopic())
 	case *routerv1.SubscribeResponse_Message:
 		l.silence = l.timeout.Extend(silence)
 		if cursor := kind.Message.GetCursor(); cursor != "" { // a message can skip the history
@@ -202,7 +213,7 @@ func (l *Listener) resumed(r *routerv1.Resumed) error {
 
 	err := l.confirm()
 	if gap && err == nil {
-		l.handler.Gap(r.GetTopic())
+		return l.handler.Gap(r.GetTopic())
 	}
 	return err
 }

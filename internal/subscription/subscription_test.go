@@ -27,7 +27,10 @@ func (s *scripted) Subscribed(_ string, lost error) error {
 	return nil
 }
 
-func (s *scripted) Gap(topic string) { s.got = append(s.got, "gap:"+topic) }
+func (s *scripted) Gap(topic string) error {
+	s.got = append(s.got, "gap:"+topic)
+	return nil
+}
 
 func (s *scripted) Message(m *routerv1.Message) error {
 	s.got = append(s.got, "message:"+m.GetTopic())

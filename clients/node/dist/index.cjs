@@ -215,32 +215,36 @@ address,connection,hint},deadline,begin){let sent=false;const call=connection.st
 timer)});let late=false;const timer=setTimeout(()=>{late=true;call.cancel()},CONNECT_TIMEOUT);const fail=({code,details:message2,metadata})=>{clearTimeout(timer);
 if(late)return connectError({address,hint});const[status]=metadata.get("grpc-status-details-bin");const declined=message2.startsWith("No connection established");
 if(declined)message2+=hint;return statusError({code,message:message2,details:status?Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var import_node_console3=__toESM(require("node:console"),1);var import_node_perf_hooks2=require("node:perf_hooks");var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEMENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var MOVE_PATIENCE=1e4;
-var SILENCE=15;var MAX_SILENCE=240;var STEADY_TIME=1e3;var QUIET_ROUNDS=6;function watched(routers,silence){let limit=silence;return{count:routers.count,closing:routers.
-closing,current:()=>routers.current(),async*receive(router,method,request,signal){const silent=new AbortController;let seconds=0;let due=true;const ticks=setInterval(
-()=>due&&++seconds>limit&&silent.abort(),1e3).unref();const end=()=>silent.abort();signal.addEventListener("abort",end);try{for await(const response of routers.
+var KEEP_TIME=6e4;var SILENCE=15;var MAX_SILENCE=240;var STEADY_TIME=1e3;var QUIET_ROUNDS=6;function watched(routers,silence){let limit=silence;return{count:routers.
+count,closing:routers.closing,current:()=>routers.current(),async*receive(router,method,request,signal){const silent=new AbortController;let seconds=0;let due=true;
+const ticks=setInterval(()=>due&&++seconds>limit&&silent.abort(),1e3).unref();const end=()=>silent.abort();signal.addEventListener("abort",end);try{for await(const response of routers.
 receive(router,method,request,silent.signal)){if(response.message)limit=silence;if(response.error&&seconds>limit){limit=Math.min(2*limit,MAX_SILENCE);Object.assign(
 response.error,{code:"UNAVAILABLE",message:"the router has stopped responding"})}due=false;yield response;seconds=0;due=true}}finally{clearInterval(ticks);signal.
 removeEventListener("abort",end)}}}}var Interruptions=class{moving=false;#resumable=false;#withheld;#onInterrupted;#patience;constructor(onInterrupted,patience2){
 this.#patience=patience2;this.#onInterrupted=onInterrupted}async failed(error){const resumable=this.#resumable;this.#resumable=false;if(resumable&&!lossCodes.has(
 error.code)){this.#withheld={error,at:Date.now()}}else if(!(this.#withheld&&this.moving&&Date.now()-this.#withheld.at<this.#patience)){await this.#reportWithheld();
 await this.#onInterrupted?.(error)}}async subscribed({subscribed}){if(!subscribed?.continued)await this.#reportWithheld();this.#withheld=void 0;this.#resumable=
-true;this.moving=false}async#reportWithheld(){const withheld=this.#withheld;this.#withheld=void 0;if(withheld)await this.#onInterrupted?.(withheld.error)}};async function*subscribe(routers,subscription,extra=0){
-const{topics=[],since={},signal,onSubscribed,onInterrupted,onGap}=subscription;const cursors=new Map(Object.entries(since));const interruptions=new Interruptions(
-onInterrupted,MOVE_PATIENCE+extra);let resumeToken="";const request=()=>({topics:[...topics.map(pattern=>({pattern})),...Array.from(cursors,([pattern,cursor])=>({
-pattern,since:cursor}))],resumeToken});const empty=new Set(Object.keys(since).filter(topic=>since[topic]===""));let router="";let confirmed=false;const confirm=()=>{
-confirmed=true;return onSubscribed?.(router)};const options={signal,onInterrupted:onInterrupted&&(error=>confirmed?interruptions.failed(error):onInterrupted(error))};
-for await(const response of stream(watched(routers,SILENCE+extra/1e3),"subscribe",request,options)){const{subscribed,resumed,erased,message:message2,moving}=response;
-resumeToken=response.resumeToken??"";if(message2){if(!confirmed)await confirm();yield message2;if(message2.cursor&&cursors.has(message2.topic))cursors.set(message2.
-topic,message2.cursor)}else if(subscribed){await interruptions.subscribed(response);router=subscribed.router;if(confirmed||empty.size===0)await confirm()}else if(resumed){
-cursors.set(resumed.topic,resumed.cursor);empty.delete(resumed.topic);const gap=!resumed.recovered;if(!confirmed&&(gap||empty.size===0))await confirm();if(gap)await onGap?.(
-resumed.topic)}else if(erased){if(!confirmed)await confirm();await onGap?.(erased.topic)}else if(moving){interruptions.moving=true}}}async function*stream(routers,method,request,{
-signal,onInterrupted}){const stop=AbortSignal.any([routers.closing,...signal?[signal]:[]]);for(let failures=0,brief=0;!stop.aborted;){const router=routers.current();
-const began=import_node_perf_hooks2.performance.now();let active=false;let last;for await(const response of routers.receive(router,method,request(),stop)){if(stop.
-aborted)return;active||=Boolean(response.subscribed??response.state);last=response;if(!response.error)yield response}const error=last?.error;if(finalCodes.has(error.
-code))throw error.during(`${method} through ${router.address}`);if(lossCodes.has(error.code)||import_node_perf_hooks2.performance.now()-began>=STEADY_TIME)brief=
-0;failures=active?brief++:failures+1;if(onInterrupted)await onInterrupted(error);else if(failures===QUIET_ROUNDS*routers.count){import_node_console3.default.warn(
-`@skein-mesh/server: ${method} through ${router.address} keeps failing, retrying: ${error.message}`)}if(!active||!lossCodes.has(error.code))router.failover();if(active||
-failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#extra;#allowDuplicates;constructor(addresses2,options={}){
+true;this.moving=false}async#reportWithheld(){const withheld=this.#withheld;this.#withheld=void 0;if(withheld)await this.#onInterrupted?.(withheld.error)}};var lost=explanation=>new SkeinError(
+`subscribe: messages may be lost${explanation}`,{code:"DATA_LOSS"});var failAfterInterruption=cause=>{throw lost(` after an interruption (${cause.message}); to \
+continue after one, pass onInterrupted`)};async function*subscribe(routers,subscription,extra=0){const{topics=[],since={},signal,onSubscribed,onInterrupted,onGap}=subscription;
+const cursors=new Map(Object.entries(since));const lacksCursor=topics.some(pattern=>!cursors.has(pattern));const interruptions=onInterrupted?new Interruptions(onInterrupted,
+MOVE_PATIENCE+extra):new Interruptions(lacksCursor?failAfterInterruption:void 0,KEEP_TIME);const reportGap=async topic=>{if(onGap)return onGap(topic);const reported=onInterrupted&&
+!cursors.has(topic);if(!reported)throw lost(`, because the history of "${topic}" has a gap; to continue after one, pass onGap`)};let resumeToken="";const request=()=>({
+topics:[...topics.map(pattern=>({pattern})),...Array.from(cursors,([pattern,cursor])=>({pattern,since:cursor}))],resumeToken});const empty=new Set(Object.keys(since).
+filter(topic=>since[topic]===""));let router="";let confirmed=false;const confirm=()=>{confirmed=true;return onSubscribed?.(router)};const options={signal,onInterrupted:error=>confirmed?
+interruptions.failed(error):onInterrupted?.(error),warns:!onInterrupted};for await(const response of stream(watched(routers,SILENCE+extra/1e3),"subscribe",request,
+options)){const{subscribed,resumed,erased,message:message2,moving}=response;resumeToken=response.resumeToken??"";if(message2){if(!confirmed)await confirm();yield message2;
+if(message2.cursor&&cursors.has(message2.topic))cursors.set(message2.topic,message2.cursor)}else if(subscribed){await interruptions.subscribed(response);router=
+subscribed.router;if(confirmed||empty.size===0)await confirm()}else if(resumed){cursors.set(resumed.topic,resumed.cursor);empty.delete(resumed.topic);const gap=!resumed.
+recovered;if(!confirmed&&(gap||empty.size===0))await confirm();if(gap)await reportGap(resumed.topic)}else if(erased){if(!confirmed)await confirm();await reportGap(
+erased.topic)}else if(moving){interruptions.moving=true}}}async function*stream(routers,method,request,{signal,onInterrupted,warns}){const stop=AbortSignal.any(
+[routers.closing,...signal?[signal]:[]]);for(let failures=0,brief=0;!stop.aborted;){const router=routers.current();const began=import_node_perf_hooks2.performance.
+now();let active=false;let last;for await(const response of routers.receive(router,method,request(),stop)){if(stop.aborted)return;active||=Boolean(response.subscribed??
+response.state);last=response;if(!response.error)yield response}const error=last?.error;if(finalCodes.has(error.code))throw error.during(`${method} through ${router.
+address}`);if(lossCodes.has(error.code)||import_node_perf_hooks2.performance.now()-began>=STEADY_TIME)brief=0;failures=active?brief++:failures+1;await onInterrupted?.(
+error);if(warns&&failures===QUIET_ROUNDS*routers.count){import_node_console3.default.warn(`@skein-mesh/server: ${method} through ${router.address} keeps failing\
+, retrying: ${error.message}`)}if(!active||!lossCodes.has(error.code))router.failover();if(active||failures>=routers.count)await pause(Math.floor(failures/routers.
+count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#extra;#allowDuplicates;constructor(addresses2,options={}){
 checkOptions("Client",options);const{tls:tls2,apiKey:apiKey2,insecure:insecure2=false,timeout,failureTimeout,allowDuplicates=false}=options;this.#extra=extraPatience(
 failureTimeout);this.#routers=new Routers(addresses2,{tls:tls2,apiKey:apiKey2,insecure:insecure2,extra:this.#extra});this.#timeout=timeout;this.#allowDuplicates=
 allowDuplicates}static fromEnv(options={}){return new this(...fromEnv(options))}close(){this.#routers.close()}async publish(topic,event,payload,options={}){checkOptions(
@@ -263,27 +267,27 @@ checkOptions("subscribe",options);for await(const message2 of subscribe(this.#ro
 let pageToken="";do{const page=await this.#call(`list the presences of "${topic}"`,"list",{topic,pageToken});all.push(...page.presences.map(presence));pageToken=
 page.nextPageToken}while(pageToken);return all}async countPresences(topics){return(await this.#call("count presences","count",{topics:texts("topics",topics)})).
 counts}async online(keys){return(await this.#call("find online users","isOnline",{keys:texts("keys",keys)})).online}async*watchPresences(topic,options={}){checkOptions(
-"watchPresences",options);const pending=[];const request=()=>{pending.length=0;return{topic}};for await(const{state,more,joins,leaves}of stream(this.#routers,"w\
-atch",request,options)){pending.push(joins);if(!more)yield{state,joins:pending.splice(0).flat().map(presence),leaves:leaves.map(presence)}}}async history(topic,options={}){
-checkOptions("history",options);const{since="",limit=0}=options;if(!Number.isInteger(limit)||limit<0)throw new TypeError(`history of "${topic}": the limit must \
-be a positive integer, got ${limit}`);const{messages,recovered,cursor,more}=await this.#call(`history of "${topic}"`,"history",{topic,since,pageSize:limit});return{
-messages:messages.map(decode),recovered,cursor,more}}async clearHistory(topic){if(typeof topic!=="string")throw invalid(`clear history: the topic must be a stri\
-ng, such as "room:1"`);const{cursor,onlyThisSite}=await this.#call(`clear history of "${topic}"`,"clearHistory",{topic});return{cursor,onlyThisSite}}async disconnect(target){
-checkOptions("disconnect",target);return this.#call("disconnect","disconnect",only(target,["user","connectionId"]))}async closeChannels(topic,target){checkOptions(
-"closeChannels",target);const request={topic,...only(target,["user","connectionId","allUsers"])};const{channels,edges}=await this.#call(`close channels of "${topic}\
-"`,"closeChannels",request);return{channels,edges}}async#call(operation,method,request){try{const deadline=Date.now()+(this.#timeout??TIMEOUT+this.#extra);return await this.#routers.
-call(method,request,{deadline,repeat:true,hedge:true})}catch(error){throw error.during(operation)}}};var publishing=({topic,event})=>`publish "${event}" on "${topic}\
-"`;var receipt=({owner,cursor,warning})=>({owner,cursor,...warning&&{warning}});var presence=({key,ref,refPrev,meta})=>({key,ref,refPrev,meta:JSON.parse(meta||"\
-{}")});function texts(name,list){if(!Array.isArray(list)||list.some(item=>typeof item!=="string"))throw new TypeError(`${name} must be a list of strings, such a\
-s ["42"]`);return list}function only(target,fields){const set=fields.filter(field=>target?.[field]);if(set.length!==1)throw new TypeError(`the target needs exac\
-tly one of ${fields.join(", ")}`);return{[set[0]]:target[set[0]],reason:target.reason??""}}function encode({topic,event,payload,idempotencyKey,excludeConnectionId,
-excludeUser,skipHistory,latestKey,traceparent,tracestate}){const message2={topic,event,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,latestKey,traceparent,
-tracestate};if(ArrayBuffer.isView(payload))message2.payload={binary:Buffer.from(payload.buffer,payload.byteOffset,payload.byteLength)};else if(payload instanceof
-ArrayBuffer)message2.payload={binary:Buffer.from(payload)};else if(typeof payload==="object"&&payload!==null)message2.payload={json:JSON.stringify(payload)};else if(payload!==
-void 0)throw invalid(`${publishing(message2)}: the payload must be an object or bytes, got ${payload}`);if(size(message2)>MAX_PAYLOAD)throw invalid(`${publishing(
-message2)}: the payload has ${size(message2)} bytes; the maximum is ${MAX_PAYLOAD}`);return message2}var invalid=text=>Object.assign(new TypeError(text),{code:"\
-INVALID_ARGUMENT",uncertain:false});var size=({payload})=>payload?Buffer.byteLength(payload.binary??payload.json):0;function*batches(messages){let batch=[];let bytes=0;
-for(const message2 of messages){if(batch.length===MAX_BATCH||batch.length>0&&bytes+size(message2)>MAX_BATCH_BYTES){yield batch;[batch,bytes]=[[],0]}batch.push(message2);
-bytes+=size(message2)}if(batch.length>0)yield batch}function decode({topic,event,payload,cursor,published,traceparent,tracestate}){return{topic,event,payload:payload?.
-binary??JSON.parse(payload?.json??"{}"),cursor,published:published&&new Date(published.seconds*1e3+published.nanos/1e6),...traceparent&&{traceparent},...tracestate&&
-{tracestate}}}0&&(module.exports={Client,SkeinError,handlerService});
+"watchPresences",options);const pending=[];const request=()=>{pending.length=0;return{topic}};const{signal,onInterrupted}=options;const changes=stream(this.#routers,
+"watch",request,{signal,onInterrupted,warns:!onInterrupted});for await(const{state,more,joins,leaves}of changes){pending.push(joins);if(!more)yield{state,joins:pending.
+splice(0).flat().map(presence),leaves:leaves.map(presence)}}}async history(topic,options={}){checkOptions("history",options);const{since="",limit=0}=options;if(!Number.
+isInteger(limit)||limit<0)throw new TypeError(`history of "${topic}": the limit must be a positive integer, got ${limit}`);const{messages,recovered,cursor,more}=await this.#call(
+`history of "${topic}"`,"history",{topic,since,pageSize:limit});return{messages:messages.map(decode),recovered,cursor,more}}async clearHistory(topic){if(typeof topic!==
+"string")throw invalid(`clear history: the topic must be a string, such as "room:1"`);const{cursor,onlyThisSite}=await this.#call(`clear history of "${topic}"`,
+"clearHistory",{topic});return{cursor,onlyThisSite}}async disconnect(target){checkOptions("disconnect",target);return this.#call("disconnect","disconnect",only(
+target,["user","connectionId"]))}async closeChannels(topic,target){checkOptions("closeChannels",target);const request={topic,...only(target,["user","connectionI\
+d","allUsers"])};const{channels,edges}=await this.#call(`close channels of "${topic}"`,"closeChannels",request);return{channels,edges}}async#call(operation,method,request){
+try{const deadline=Date.now()+(this.#timeout??TIMEOUT+this.#extra);return await this.#routers.call(method,request,{deadline,repeat:true,hedge:true})}catch(error){
+throw error.during(operation)}}};var publishing=({topic,event})=>`publish "${event}" on "${topic}"`;var receipt=({owner,cursor,warning})=>({owner,cursor,...warning&&
+{warning}});var presence=({key,ref,refPrev,meta})=>({key,ref,refPrev,meta:JSON.parse(meta||"{}")});function texts(name,list){if(!Array.isArray(list)||list.some(
+item=>typeof item!=="string"))throw new TypeError(`${name} must be a list of strings, such as ["42"]`);return list}function only(target,fields){const set=fields.
+filter(field=>target?.[field]);if(set.length!==1)throw new TypeError(`the target needs exactly one of ${fields.join(", ")}`);return{[set[0]]:target[set[0]],reason:target.
+reason??""}}function encode({topic,event,payload,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,latestKey,traceparent,tracestate}){const message2={topic,
+event,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,latestKey,traceparent,tracestate};if(ArrayBuffer.isView(payload))message2.payload={binary:Buffer.
+from(payload.buffer,payload.byteOffset,payload.byteLength)};else if(payload instanceof ArrayBuffer)message2.payload={binary:Buffer.from(payload)};else if(typeof payload===
+"object"&&payload!==null)message2.payload={json:JSON.stringify(payload)};else if(payload!==void 0)throw invalid(`${publishing(message2)}: the payload must be an\
+ object or bytes, got ${payload}`);if(size(message2)>MAX_PAYLOAD)throw invalid(`${publishing(message2)}: the payload has ${size(message2)} bytes; the maximum is\
+ ${MAX_PAYLOAD}`);return message2}var invalid=text=>Object.assign(new TypeError(text),{code:"INVALID_ARGUMENT",uncertain:false});var size=({payload})=>payload?Buffer.
+byteLength(payload.binary??payload.json):0;function*batches(messages){let batch=[];let bytes=0;for(const message2 of messages){if(batch.length===MAX_BATCH||batch.
+length>0&&bytes+size(message2)>MAX_BATCH_BYTES){yield batch;[batch,bytes]=[[],0]}batch.push(message2);bytes+=size(message2)}if(batch.length>0)yield batch}function decode({
+topic,event,payload,cursor,published,traceparent,tracestate}){return{topic,event,payload:payload?.binary??JSON.parse(payload?.json??"{}"),cursor,published:published&&
+new Date(published.seconds*1e3+published.nanos/1e6),...traceparent&&{traceparent},...tracestate&&{tracestate}}}0&&(module.exports={Client,SkeinError,handlerService});

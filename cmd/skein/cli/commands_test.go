@@ -167,23 +167,26 @@ func TestTailBeginsWithTheHistory(t *testing.T) {
 		},
 	})
 	got := skein(t, env, "", "tail", "room:1", "room:2", "--last", "1", "--count", "4")
-	want := "03:04:05.000 room:1 old {}\n03:04:05.000 room:2 old {}\n03:04:05.000 room:1 after-s:a:7 {}\n03:04:05.000 room:2 after-s:a:7 {}\n"
-	if got.code != 0 || got.stdout != want || got.stderr != "Messages of room:2 are lost: its history was interrupted.\n" {
+	want := "03:04:05.000 room:1 old {}\n03:04:05.000 room:2 old {}\n03:04:05.000 room:1 after-s:a:7 {}\n"
+	if got.code != 1 || got.stdout != want || got.stderr != "skein: messages of room:2 are lost: its history was interrupted\n" {
 		t.Errorf("exit %d\n%s%s", got.code, got.stdout, got.stderr)
 	}
 }
 
-func TestTailEndsWithoutError(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	env := routing(t, &fakeRouter{subscribe: func(_ *routerv1.SubscribeRequest, stream routerv1.RouterService_SubscribeServer) error {
-		cancel() // the user presses ctrl-C
-		<-stream.Context().Done()
-		return nil
-	}})
-	var out strings.Builder
-	code := Main(ctx, Env{Args: []string{"tail", "t"}, Getenv: func(name string) string { return env[name] }, Stdout: &out, Stderr: &out})
-	if code != 0 {
-		t.Errorf("exit %d\n%s", code, out.String())
+func TestCtrlCEndsTailWithoutErrorUnlessItsCountIsNotReached(t *testing.T) {
+	for count, want := range map[string]int{"0": 0, "2": 1} {
+		ctx, cancel := context.WithCancel(t.Context())
+		env := routing(t, &fakeRouter{subscribe: func(_ *routerv1.SubscribeRequest, stream routerv1.RouterService_SubscribeServer) error {
+			cancel() // the user presses ctrl-C
+			<-stream.Context().Done()
+			return nil
+		}})
+		var out strings.Builder
+		args := []string{"tail", "t", "--count", count}
+		code := Main(ctx, Env{Args: args, Getenv: func(name string) string { return env[name] }, Stdout: &out, Stderr: &out})
+		if code != want {
+			t.Errorf("--count %s: got exit %d, want %d\n%s", count, code, want, out.String())
+		}
 	}
 }
 

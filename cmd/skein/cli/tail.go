@@ -31,7 +31,8 @@ func tailCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Use:   "tail TOPIC...",
 		Short: "Print the messages of topics as they arrive",
 		Long: "Prints the messages of topics as they arrive. TOPIC is a topic, a prefix followed by *, or * for all topics. " +
-			"If the namespace of the topics has a history, --last prints earlier messages first.",
+			"If the namespace of the topics has a history, --last prints earlier messages first. " +
+			"It ends with an error as soon as messages may be lost.",
 		Example: "  skein tail room:lobby\n" +
 			"  skein tail 'room:*' news\n" +
 			"  skein tail room:lobby --last 20\n" +
@@ -56,14 +57,19 @@ func tailCommand(out *output.Printer, api *command.Client) *cobra.Command {
 				}
 			}
 
-			if err == nil {
-				t := &tailer{out: out, api: api, request: request, amounts: amounts{last, count}}
-				err = t.run(cmd.Context())
+			if err != nil {
+				return err
 			}
-			if cmd.Context().Err() != nil {
-				return nil //nolint:nilerr // ctrl-C ends the command
+
+			t := &tailer{out: out, api: api, request: request, amounts: amounts{last, count}}
+			err = t.run(cmd.Context())
+			switch {
+			case cmd.Context().Err() == nil:
+				return err
+			case t.printed < count:
+				return fmt.Errorf("interrupted after %d of %d messages", t.printed, count)
 			}
-			return err
+			return nil // ctrl-C ends the command
 		},
 	}
 
@@ -123,16 +129,12 @@ type tailer struct {
 	silent   bool // the watchdog has ended the last stream
 }
 
-// After a planned stop, tail looks for a router for a minute, which is how long routers keep its subscription. It may
-// need that time if it knows only the router that restarts.
-const (
-	returnTime  = time.Minute
-	returnPause = 200 * time.Millisecond
-)
+// returnPause is the time between two attempts to find a router.
+const returnPause = 200 * time.Millisecond
 
 var errCounted = errors.New("--count is reached")
 
-// run ends when messages may be lost, unless a router has announced its stop or was only silent.
+// run ends when messages may be lost.
 func (t *tailer) run(ctx context.Context) error {
 	for {
 		again, err := t.listen(ctx)
@@ -147,7 +149,8 @@ func (t *tailer) run(ctx context.Context) error {
 		// has ended the stream, and the second one is err.
 		errs := t.listener.Failed(err)
 		switch {
-		case len(errs) == 0, len(errs) == 1 && t.silent: // a router that is starting confirms late
+		case len(errs) == 0:
+		case len(errs) == 1 && t.silent && !t.listener.CanMiss(): // a router that is starting confirms late
 		case t.listener.Moving():
 			return err
 		default:
@@ -175,7 +178,8 @@ func (t *tailer) listen(ctx context.Context) (again bool, _ error) {
 		if err != nil {
 			return false, fmt.Errorf("read the history through %s: %w", conn.Target(), err)
 		}
-		t.listener = subscription.New(t.request.GetTopics(), returnTime, failure.New(t.api.FailureTimeout), t)
+		timeout := failure.New(t.api.FailureTimeout)
+		t.listener = subscription.New(t.request.GetTopics(), subscription.KeepTime, timeout, t)
 	}
 	if err := t.checkCount(); err != nil {
 		return false, err
@@ -211,19 +215,16 @@ func (t *tailer) checkCount() error {
 
 // Subscribed implements [subscription.Handler].
 func (t *tailer) Subscribed(router string, lost error) error {
-	if lost != nil {
-		if !t.listener.Moving() && !t.silent {
-			return lost
-		}
-		fmt.Fprintln(t.out.Stderr, "Messages may be lost: the subscription was interrupted.")
+	if lost != nil && t.listener.CanMiss() {
+		return fmt.Errorf("messages may be lost: %w", lost)
 	}
 	fmt.Fprintf(t.out.Stderr, "Listening through %s; ctrl-C ends.\n", router)
 	return nil
 }
 
 // Gap implements [subscription.Handler].
-func (t *tailer) Gap(topic string) {
-	fmt.Fprintf(t.out.Stderr, "Messages of %s are lost: its history was interrupted.\n", display.Text(topic))
+func (t *tailer) Gap(topic string) error {
+	return fmt.Errorf("messages of %s are lost: its history was interrupted", display.Text(topic))
 }
 
 // Message implements [subscription.Handler].

@@ -61,9 +61,9 @@ func scriptedStreams(script string) *fakeRouter {
 func TestTailAcrossStreams(t *testing.T) {
 	const (
 		listening = "Listening through r; ctrl-C ends.\n"
-		lost      = "Messages may be lost: the subscription was interrupted.\n"
+		lost      = "skein: messages may be lost: subscription through 127.0.0.1:5000: "
 		failed    = "skein: subscription through 127.0.0.1:5000: "
-		ended     = "skein: 127.0.0.1:5000 ended the subscription: it may be restarting\n"
+		ended     = "skein: messages may be lost: 127.0.0.1:5000 ended the subscription: it may be restarting\n"
 		silent    = "the router has stopped responding\n"
 	)
 	for script, want := range map[string]struct {
@@ -71,18 +71,18 @@ func TestTailAcrossStreams(t *testing.T) {
 		code   int
 	}{
 		"new moving UNAVAILABLE | UNAVAILABLE | continued message": {listening + listening, 0},
-		"new moving UNAVAILABLE | new message":                     {listening + lost + listening, 0},
+		"new moving UNAVAILABLE | new message":                     {listening + lost + "unavailable\n", 1},
 		"new moving INTERNAL | UNAVAILABLE":                        {listening + failed + "unavailable\n", 1},
 		"new moving UNAVAILABLE | ABORTED":                         {listening + failed + "aborted\n", 1},
 		"new INTERNAL | continued message":                         {listening + listening, 0},
-		"new UNAVAILABLE | new message":                            {listening + failed + "unavailable\n", 1},
+		"new UNAVAILABLE | new message":                            {listening + lost + "unavailable\n", 1},
 		"new UNAVAILABLE | INTERNAL | continued message":           {listening + failed + "unavailable\n", 1},
 		"new RESOURCE_EXHAUSTED | continued message":               {listening + failed + "resource_exhausted\n", 1},
 		"UNAVAILABLE | new message":                                {failed + "unavailable\n", 1},
 		"silence | silence | new message":                          {listening, 0},
-		"new silence | new message":                                {listening + lost + listening, 0},
+		"new silence | new message":                                {listening + lost + silent, 1},
 		"new silence | silence":                                    {listening + failed + silent, 1},
-		"new pause message | new message":                          {listening + lost + listening, 0},
+		"new pause message | new message":                          {listening + lost + silent, 1},
 		"new pause message | new message # --failure-timeout=15s":  {listening, 0},
 		"new | new": {listening + ended, 1},
 	} {

@@ -206,20 +206,18 @@ async function backend(t) {
 }
 
 for (const page of ["clients/node/README.md", "docs/backends.md"]) {
-  test(`Node publishes and subscribes: ${page}`, async (t) => {
+  test(`Node publishes, subscribes, and learns of a loss: ${page}`, async (t) => {
     const { skein, router, subscribed } = await backend(t);
     const seen = [];
     const stand = Object.assign(function () { return skein; }, { fromEnv: () => skein });
     const ended = run(page, "skein.publish", { Client: stand, console: { log: (...args) => seen.push(args) } });
-    for (const id of [1, 2]) {
-      await subscribed(id);
-      await publish(id);
-      await eventually("the message", () => seen.length >= id);
-      await router.offline();
-    }
-    skein.close();
-    await ended;
-    assert.deepEqual(seen, [["room:1", "message", { id: 1 }], ["room:1", "message", { id: 2 }]]);
+    const failed = assert.rejects(ended, { code: "DATA_LOSS" });
+    await subscribed(1);
+    await publish(1);
+    await eventually("the message", () => seen.length >= 1);
+    await router.offline(() => publish(2));
+    await failed;
+    assert.deepEqual(seen, [["room:1", "message", { id: 1 }]]);
   });
 }
 

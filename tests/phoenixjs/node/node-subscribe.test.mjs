@@ -91,7 +91,7 @@ test("streams that fail right after their confirmation back off, and warn once w
       yield starts.push(Date.now()) <= 8 ? gone : last;
     },
   };
-  const messages = subscribe(routers, { topics: ["a"] });
+  const messages = subscribe(routers, { since: { a: "1" } });
   await messages.next();
   await messages.return();
   assert.ok(starts[8] - starts[7] >= 900, `the last pause took ${starts[8] - starts[7]} ms`);
@@ -137,5 +137,33 @@ for (const [name, [script, want]] of Object.entries(JSON.parse(scripts))) {
     });
     for await (const { topic } of messages) got.push(`message:${topic}`);
     assert.equal(got.join(" "), want);
+  });
+}
+
+// The Go client runs these too. A subscription either reaches the message, or ends for lack of a function.
+const losses = readFileSync(new URL("../../../client/testdata/losses.json", import.meta.url));
+
+for (const [name, { topics, since, functions = [], streams, ends }] of Object.entries(JSON.parse(losses))) {
+  test(name, async () => {
+    const remaining = streams.split("|");
+    const routers = {
+      count: 1,
+      closing: new AbortController().signal,
+      current: () => ({ address: "r:1", failover() {} }),
+      async *receive() {
+        for (const step of remaining.shift().match(/\S+/g) ?? []) {
+          const [kind, topic] = step.split(":");
+          yield kind === "aborted" ? failed("ABORTED") : { ...steps[kind](topic), resumeToken: "t" };
+          if (kind === "aborted") return;
+        }
+        yield gone;
+      },
+    };
+
+    const callbacks = Object.fromEntries(functions.map((event) => [`on${event}`, () => {}]));
+    const messages = subscribe(routers, { topics, since, ...callbacks });
+    if (ends) await assert.rejects(messages.next(), { code: "DATA_LOSS", message: new RegExp(`pass on${ends}$`) });
+    else assert.equal((await messages.next()).value.topic, "a");
+    await messages.return();
   });
 }
