@@ -1,6 +1,5 @@
 """What the synchronous and the asyncio client share."""
 
-import json
 import os
 import ssl
 from collections.abc import Mapping, Sequence
@@ -9,8 +8,9 @@ from urllib.parse import urlencode
 
 import httpx
 
-from . import _environment
+from . import _environment, _json, _secrets
 from ._routers import Routers, Target, is_loopback, parse_urls
+from ._tls import Certificates
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -24,9 +24,9 @@ class BaseClient:
     def __init__(
         self,
         urls: str | Sequence[str],
-        api_key: str | None = None,
+        api_key: str | bytes | None = None,
         *,
-        ca: str | os.PathLike[str] | ssl.SSLContext | None = None,
+        ca: str | os.PathLike[str] | ssl.SSLContext | Certificates | None = None,
         server_name: str | None = None,
         insecure: bool = False,
         patience: float | None = None,
@@ -60,17 +60,20 @@ class BaseClient:
         if api_key:
             self._headers["authorization"] = _bearer(api_key)
         self._server_name = server_name
-        self._transport_options: dict[str, Any] = {
-            "verify": ca if isinstance(ca, ssl.SSLContext) else ssl.create_default_context(cafile=ca),
-            "limits": httpx.Limits(max_connections=None, max_keepalive_connections=100),
-        }
-        self._transports: dict[Any, Any] = {}  # Connections belong to one process, and to one event loop.
+        self._tls = ca if isinstance(ca, ssl.SSLContext | Certificates) else Certificates(ca)
+        self._pools: dict[Any, Any] = {}  # Connections belong to one process, and to one event loop.
         self._closed = False
 
     @classmethod
     def from_env(cls, **options: Any) -> "Self":
         """Create a client from the variables SKEIN_*. Options of the constructor take precedence over them."""
         return cls(**_environment.settings(options))
+
+    def _transport_options(self) -> dict[str, Any]:
+        return {
+            "verify": self._tls.context() if isinstance(self._tls, Certificates) else self._tls,
+            "limits": httpx.Limits(max_connections=None, max_keepalive_connections=1),
+        }
 
     def _request(self, target: Target, path: str, body: bytes | None, timeout: dict[str, float]) -> httpx.Request:
         if self._closed:
@@ -85,12 +88,12 @@ class BaseClient:
         )
 
 
-def _bearer(api_key: str) -> str:
+def _bearer(api_key: str | bytes) -> str:
     """Its error never quotes the key, as that of httpx would."""
-    key = api_key.removeprefix("\ufeff").strip()
-    if not (key and key.isascii() and key.isprintable()):
-        raise ValueError("the API key must be one line of ASCII; if its file has several keys, pass the last one")
-    return f"Bearer {key}"
+    keys = _secrets.read(api_key)
+    if not (keys and keys[-1].isascii() and keys[-1].isprintable()):
+        raise ValueError("the API key must be one line of ASCII")
+    return f"Bearer {keys[-1]}"
 
 
 def encode_call(path: str, body: Mapping[str, Any] | None) -> tuple[str, bytes | None]:
@@ -104,4 +107,4 @@ def encode_call(path: str, body: Mapping[str, Any] | None) -> tuple[str, bytes |
 
     if path == "/v1/history":
         return f"{path}?{urlencode({name: value for name, value in (body or {}).items() if value is not None})}", None
-    return path, json.dumps(dict(body or {})).encode()
+    return path, _json.dumps(body or {})

@@ -2,13 +2,13 @@
 
 import base64
 import functools
-import json
 import logging
 import time
 import uuid
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from . import _json
 from ._errors import SkeinError, from_status
 
 log = logging.getLogger("skein_mesh")
@@ -19,8 +19,6 @@ MAX_MESSAGE_BYTES = 8 * 2**20 - 2  # what a router accepts, without the brackets
 MAX_REQUEST_MESSAGES = 1000
 MAX_REQUEST_BYTES = 2**20
 
-_to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=False).encode
-
 
 def _encode(message: Mapping[str, Any]) -> bytes:
     fields = dict(message)
@@ -28,7 +26,7 @@ def _encode(message: Mapping[str, Any]) -> bytes:
     fields["idempotency_key"] = str(keys[0]) if keys else uuid.uuid4().hex  # so that a retry is no duplicate
     if isinstance(fields.get("payload"), bytes | bytearray | memoryview):
         fields["binary"] = base64.b64encode(fields.pop("payload")).decode()
-    return _to_json(fields).encode(errors="backslashreplace")  # Half of an emoji becomes an escape of JSON.
+    return _json.dumps(fields)
 
 
 @functools.lru_cache  # Each text is logged once a minute, and not for each publish.

@@ -3,6 +3,8 @@
 import asyncio
 import encodings.idna  # noqa: F401
 import os
+import ssl
+import threading
 import time
 from collections.abc import AsyncGenerator, Generator, Iterable, Mapping, Sequence
 from contextlib import aclosing, closing
@@ -15,6 +17,7 @@ import httpx
 from ._base import BaseClient, encode_call
 from ._batch import PATH, Batch
 from ._errors import FAILURES, decode, stream_ended
+from ._pool import Pool
 from ._routers import Attempts
 from ._subscription import Message, Reset, Subscription
 
@@ -22,6 +25,13 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 Payload = Mapping[str, Any] | bytes | None
+_Pool = Pool[httpx.HTTPTransport, threading.Semaphore]
+_AsyncPool = Pool[httpx.AsyncHTTPTransport, asyncio.Semaphore]
+
+
+def _process() -> tuple[int, type]:
+    """A process needs new connections and locks once gevent has patched it."""
+    return os.getpid(), ssl.SSLContext
 
 
 class Client(BaseClient):
@@ -62,8 +72,9 @@ class Client(BaseClient):
     def close(self) -> None:
         """Close the connections of this process. Later calls fail, and subscriptions end."""
         self._closed = True
-        if transport := self._transports.pop(os.getpid(), None):
-            transport.close()
+        if pool := self._pools.pop(_process(), None):
+            for transport in pool.transports:
+                transport.close()
 
     def __enter__(self) -> "Self":
         return self
@@ -74,9 +85,14 @@ class Client(BaseClient):
     def _call(self, path: str, body: bytes | None) -> dict[str, Any]:
         attempts = Attempts(self._routers, self._patience)
         while True:
+            pool = self._pool()
             try:
-                with closing(self._send(path, body, attempts.begin(self._attempt_seconds))) as response:
-                    return decode(response.status_code, response.read())
+                with pool.places, pool.borrow() as transport:
+                    request = self._prepare(path, body, attempts.begin(self._attempt_seconds))
+                    with closing(transport.handle_request(request)) as response:
+                        result = decode(response.status_code, response.read())
+                    attempts.succeeded()
+                    return result
             except FAILURES as error:
                 time.sleep(attempts.failed(error))
 
@@ -84,8 +100,8 @@ class Client(BaseClient):
         attempts = Attempts(self._routers)
         while not self._closed:
             try:
-                timeout = attempts.begin(self._silence_seconds)
-                with closing(self._send("/v1/subscribe", subscription.begin(), timeout)) as response:
+                request = self._prepare("/v1/subscribe", subscription.begin(), attempts.begin(self._silence_seconds))
+                with closing(self._pool().subscriptions.handle_request(request)) as response:
                     if response.status_code != 200:
                         decode(response.status_code, response.read())
                     for data in response.iter_bytes():
@@ -95,15 +111,16 @@ class Client(BaseClient):
                 if not self._closed:
                     time.sleep(attempts.failed(error))
 
-    def _send(self, path: str, body: bytes | None, timeout: dict[str, float]) -> httpx.Response:
-        request = self._request(self._routers.known() or self._routers.resolve(), path, body, timeout)
+    def _prepare(self, path: str, body: bytes | None, timeout: dict[str, float]) -> httpx.Request:
+        return self._request(self._routers.known() or self._routers.resolve(), path, body, timeout)
 
-        process = os.getpid()
-        transport: httpx.HTTPTransport | None = self._transports.get(process)
-        if not transport:
-            transport = httpx.HTTPTransport(**self._transport_options)
-            self._transports = {process: transport}
-        return transport.handle_request(request)
+    def _pool(self) -> _Pool:
+        owner = _process()
+        pool: _Pool | None = self._pools.get(owner)
+        if not pool:
+            pool = Pool(lambda: httpx.HTTPTransport(**self._transport_options()), threading.Semaphore)
+            self._pools = {owner: pool}
+        return pool
 
 
 class AsyncClient(BaseClient):
@@ -136,8 +153,9 @@ class AsyncClient(BaseClient):
     async def aclose(self) -> None:
         """Close the connections of this event loop. Later calls fail, and subscriptions end."""
         self._closed = True
-        if transport := self._transports.pop((os.getpid(), asyncio.get_running_loop()), None):
-            await transport.aclose()
+        if pool := self._pools.pop((os.getpid(), asyncio.get_running_loop()), None):
+            for transport in pool.transports:
+                await transport.aclose()
 
     async def __aenter__(self) -> "Self":
         return self
@@ -148,9 +166,15 @@ class AsyncClient(BaseClient):
     async def _call(self, path: str, body: bytes | None) -> dict[str, Any]:
         attempts = Attempts(self._routers, self._patience)
         while True:
+            pool = self._pool()
             try:
-                async with aclosing(await self._send(path, body, attempts.begin(self._attempt_seconds))) as response:
-                    return decode(response.status_code, await response.aread())
+                async with pool.places:
+                    request = await self._prepare(path, body, attempts.begin(self._attempt_seconds))
+                    with pool.borrow() as transport:
+                        async with aclosing(await transport.handle_async_request(request)) as response:
+                            result = decode(response.status_code, await response.aread())
+                    attempts.succeeded()
+                    return result
             except FAILURES as error:
                 await asyncio.sleep(attempts.failed(error))
 
@@ -159,7 +183,8 @@ class AsyncClient(BaseClient):
         while not self._closed:
             try:
                 timeout = attempts.begin(self._silence_seconds)
-                async with aclosing(await self._send("/v1/subscribe", subscription.begin(), timeout)) as response:
+                request = await self._prepare("/v1/subscribe", subscription.begin(), timeout)
+                async with aclosing(await self._pool().subscriptions.handle_async_request(request)) as response:
                     if response.status_code != 200:
                         decode(response.status_code, await response.aread())
                     async for data in response.aiter_bytes():
@@ -170,16 +195,17 @@ class AsyncClient(BaseClient):
                 if not self._closed:
                     await asyncio.sleep(attempts.failed(error))
 
-    async def _send(self, path: str, body: bytes | None, timeout: dict[str, float]) -> httpx.Response:
+    async def _prepare(self, path: str, body: bytes | None, timeout: dict[str, float]) -> httpx.Request:
         target = self._routers.known()
         if not target:
             target = await asyncio.to_thread(self._routers.resolve)
-        request = self._request(target, path, body, timeout)
+        return self._request(target, path, body, timeout)
 
+    def _pool(self) -> _AsyncPool:
         owner = (os.getpid(), asyncio.get_running_loop())
-        transport: httpx.AsyncHTTPTransport | None = self._transports.get(owner)
-        if not transport:
-            transport = httpx.AsyncHTTPTransport(**self._transport_options)
-            in_use = {key: other for key, other in self._transports.items() if not key[1].is_closed()}
-            self._transports = {**in_use, owner: transport}
-        return await transport.handle_async_request(request)
+        pool: _AsyncPool | None = self._pools.get(owner)
+        if not pool:
+            pool = Pool(lambda: httpx.AsyncHTTPTransport(**self._transport_options()), asyncio.Semaphore)
+            in_use = {key: other for key, other in self._pools.items() if not key[1].is_closed()}
+            self._pools = {**in_use, owner: pool}
+        return pool

@@ -2,9 +2,11 @@
 
 import os
 import re
-import ssl
 from pathlib import Path
 from typing import Any
+
+from . import _secrets
+from ._tls import Certificates
 
 
 def settings(overrides: dict[str, Any]) -> dict[str, Any]:
@@ -39,7 +41,7 @@ def _api_key() -> str | None:
         raise ValueError("SKEIN_API_KEY and SKEIN_API_KEY_FILE are both set; remove one of them")
 
     try:
-        lines = Path(path).read_text("utf-8-sig").strip().splitlines()
+        lines = _secrets.read(Path(path).read_bytes())
     except OSError as error:  # Its text has the path, which may be a pasted secret.
         raise ValueError(f"SKEIN_API_KEY_FILE: {error.strerror}; set it to the path of a readable file") from None
     if not lines:
@@ -47,7 +49,7 @@ def _api_key() -> str | None:
     return lines[-1]  # During a rotation, the file has several keys.
 
 
-def _tls() -> ssl.SSLContext | None:
+def _tls() -> Certificates | None:
     ca, certificate, key = (os.getenv(f"SKEIN_TLS_{name}") for name in ("CA", "CERT", "KEY"))
     if not ca:
         for name in ("SKEIN_TLS_SERVER_NAME", "SKEIN_TLS_CERT", "SKEIN_TLS_KEY"):
@@ -58,15 +60,13 @@ def _tls() -> ssl.SSLContext | None:
         raise ValueError("only one of SKEIN_TLS_CERT and SKEIN_TLS_KEY is set; set both, or neither")
 
     try:
-        context = ssl.create_default_context(cafile=ca)
+        authority = Certificates(ca)
     except OSError as error:
         raise ValueError(f"SKEIN_TLS_CA: {error.strerror}; set it to the path of the fleet's ca.crt") from None
     try:
-        if certificate:
-            context.load_cert_chain(certificate, key)
+        return Certificates(ca, certificate, key) if certificate else authority
     except OSError as error:
         raise ValueError(f"SKEIN_TLS_CERT and SKEIN_TLS_KEY are not a certificate and its key: {error}") from None
-    return context
 
 
 def _insecure() -> bool:

@@ -1,10 +1,11 @@
 """The error of all calls, and how responses become one."""
 
-import json
 from collections.abc import Mapping
 from typing import Any
 
 import httpx
+
+from . import _json
 
 
 class SkeinError(Exception):
@@ -39,7 +40,7 @@ def from_status(error: Mapping[str, Any]) -> SkeinError:
 def decode(status: int, text: bytes) -> dict[str, Any]:
     """Return the JSON of a response or of a line in a stream, or raise its error."""
     try:
-        body = json.loads(text)
+        body = _json.loads(text)
     except ValueError:
         body = None
 

@@ -19,6 +19,7 @@ log = logging.getLogger("skein_mesh")
 CONNECT_SECONDS = 2
 RETRY_CONNECT_SECONDS = 5  # so that the handshake with a slow router or proxy can succeed
 LOOKUP_SECONDS = 10  # for which an address is used before its name is resolved again
+LAST_ATTEMPT_SECONDS = 1
 STEADY_SECONDS = 1  # after which an attempt ends the backoff of earlier ones
 
 
@@ -64,6 +65,8 @@ class Routers:
     def __init__(self, urls: list[httpx.URL]) -> None:
         self.urls = urls
         self.turn = random.randrange(1 << 16)  # spreads clients over routers, and grows with each failover
+        self.succeeded = 0.0  # when the latest call did
+        self.failure = ""  # why a router has last failed
         self._target: Target | None = None
 
     def known(self) -> Target | None:
@@ -89,11 +92,16 @@ class Routers:
         return target
 
 
+class Overdue(SkeinError):
+    """A call has used up its patience while it waited for others."""
+
+
 class Attempts:
     """The retries of one call or subscription."""
 
     def __init__(self, routers: Routers, patience: float = math.inf) -> None:
         self._routers = routers
+        self._patience = patience
         self._deadline = time.monotonic() + patience
         self._failures = 0
         self._turn = routers.turn
@@ -103,12 +111,24 @@ class Attempts:
         """Return the timeouts of the next attempt, which may be silent for this long."""
         self._turn = self._routers.turn
         self._began = time.monotonic()
-        seconds = min(seconds, max(self._deadline - self._began, 1))  # The last one needs time to fail with its cause.
+        if not self._failures:  # The wait behind calls that have succeeded does not count.
+            self._deadline = max(self._deadline, self._routers.succeeded + self._patience)
+        if self._began > self._deadline + LAST_ATTEMPT_SECONDS:
+            raise Overdue(self._routers.failure or "no response")
+
+        # The last attempt needs time to fail with its cause.
+        seconds = min(seconds, max(self._deadline - self._began, LAST_ATTEMPT_SECONDS))
         connect = RETRY_CONNECT_SECONDS if self._failures else CONNECT_SECONDS
         return {"connect": min(seconds, connect), "read": seconds, "write": seconds}
 
+    def succeeded(self) -> None:
+        self._routers.succeeded = time.monotonic()
+
     def failed(self, cause: Exception) -> float:
         """Return the pause before the next attempt, or raise a SkeinError if there is none."""
+        if isinstance(cause, Overdue):
+            raise SkeinError(f"the call has waited too long behind others: {cause}", "UNAVAILABLE", True) from None
+
         if isinstance(cause, SkeinError):
             error = cause
         else:
@@ -116,9 +136,9 @@ class Attempts:
             error = SkeinError(f"{url.netloc.decode()}: {type(cause).__name__}: {cause}", "UNAVAILABLE", temporary=True)
 
         router_failed = error.temporary and error.code != "ABORTED"  # That code only reports lost messages.
-        lacks_route = error.code == "NOT_FOUND"  # During an upgrade, the next router may have it.
-        if (router_failed or lacks_route) and self._routers.turn == self._turn:  # Another call may have switched.
+        if router_failed and self._routers.turn == self._turn:  # Another call may have switched.
             self._routers.turn = self._turn + 1
+            self._routers.failure = str(error)
         if not error.temporary:
             raise error
 

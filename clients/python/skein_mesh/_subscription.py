@@ -4,7 +4,7 @@ import base64
 import json
 import logging
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from ._errors import decode
@@ -14,12 +14,17 @@ log = logging.getLogger("skein_mesh")
 
 @dataclass(frozen=True)
 class Message:
-    """An event in a topic. `payload` is decoded JSON, or bytes. `cursor` is empty unless a history has the message."""
+    """An event in a topic. `payload` is decoded JSON, or bytes. `cursor` is empty unless a history has the message.
+
+    `traceparent` and `tracestate` are its W3C trace context. They are empty unless Skein records its trace.
+    """
 
     topic: str
     event: str
     payload: Any
     cursor: str = ""
+    traceparent: str = field(default="", compare=False)
+    tracestate: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True)
@@ -68,7 +73,8 @@ class Subscription:
                 if cursor and self._since is not None:
                     self._since = cursor
                 payload = base64.b64decode(message["binary"]) if "binary" in message else message.get("payload")
-                return Message(message["topic"], message["event"], payload, cursor)
+                trace = message.get("traceparent", ""), message.get("tracestate", "")
+                return Message(message["topic"], message["event"], payload, cursor, *trace)
 
             case {"subscribed": subscribed}:
                 if "warning" in subscribed:

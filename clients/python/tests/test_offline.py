@@ -1,6 +1,7 @@
 """Settings, signatures and the state of a subscription, which need no router."""
 
 import base64
+import datetime
 import hmac
 import json
 import os
@@ -9,9 +10,15 @@ import subprocess
 import sys
 import time
 import unittest
+import uuid
+from decimal import Decimal
+from types import MappingProxyType
 from unittest import mock
 
+import jwt
+
 from skein_mesh import Client, Message, Reset, SkeinError, sign_token, verify
+from skein_mesh._base import encode_call
 from skein_mesh._environment import settings
 from skein_mesh._routers import Attempts, Routers, parse_urls
 from skein_mesh._subscription import Subscription
@@ -57,13 +64,90 @@ class Settings(unittest.TestCase):
 
 
 class Failover(unittest.TestCase):
-    def test_only_a_missing_route_moves_later_calls_to_the_next_router(self) -> None:
+    def test_only_a_temporary_error_moves_later_calls_to_the_next_router(self) -> None:
         routers = Routers(parse_urls("http://a,http://b"))
-        for code, steps in ("NOT_FOUND", 1), ("INVALID_ARGUMENT", 0):
+        for temporary, steps in (True, 1), (False, 0):
             before = routers.turn
             with self.assertRaises(SkeinError):
-                Attempts(routers).failed(SkeinError("refused", code))
-            self.assertEqual(routers.turn - before, steps, code)
+                Attempts(routers, patience=0).failed(SkeinError("refused", "UNAVAILABLE", temporary))
+            self.assertEqual(routers.turn - before, steps)
+
+    def test_only_the_wait_behind_failing_calls_uses_up_the_patience(self) -> None:
+        with mock.patch("time.monotonic", return_value=0) as clock:
+            routers = Routers(parse_urls("http://a"))
+            first, second, third = (Attempts(routers, patience=30) for _ in range(3))
+
+            clock.return_value = 100
+            first.succeeded()
+            self.assertEqual(second.begin(5)["read"], 5)
+            with self.assertLogs("skein_mesh"):
+                second.failed(OSError("no route"))
+
+            clock.return_value = 140
+            with self.assertRaises(SkeinError) as overdue:
+                third.begin(5)
+            with self.assertRaisesRegex(SkeinError, "behind others: .*no route") as caught:
+                third.failed(overdue.exception)
+            self.assertTrue(caught.exception.temporary)
+
+
+class Encoding(unittest.TestCase):
+    def test_the_types_of_a_row_become_strings(self) -> None:
+        for value, want in [
+            (uuid.UUID(int=1), "00000000-0000-0000-0000-000000000001"),
+            (Decimal("9.90"), "9.90"),
+            (datetime.date(2027, 1, 9), "2027-01-09"),
+            (datetime.time(12, 30), "12:30:00"),
+            (datetime.datetime(2027, 1, 9, 12, tzinfo=datetime.timezone.utc), "2027-01-09T12:00:00+00:00"),
+            (MappingProxyType({"a": [Decimal(1)]}), {"a": ["1"]}),
+        ]:
+            with self.subTest(value):
+                self.assertEqual(json.loads(encode_call("/v1/disconnect", {"user": value})[1]), {"user": want})
+                self.assertEqual(jwt.decode(sign_token("k" * 32, 1, org=value), "k" * 32, ["HS256"])["org"], want)
+
+    def test_other_types_are_refused(self) -> None:
+        for value in {1}, object(), datetime.timedelta(1):
+            with self.assertRaisesRegex(TypeError, type(value).__name__):
+                encode_call("/v1/disconnect", {"user": value})
+
+    def test_the_times_of_a_token_are_numbers(self) -> None:
+        token = sign_token("k" * 32, 1, exp=datetime.datetime(2100, 1, 1, tzinfo=datetime.timezone.utc))
+        self.assertEqual(jwt.decode(token, "k" * 32, ["HS256"])["exp"], 4102444800)
+
+
+def saved_forms(old: str, new: str) -> list[str | bytes]:
+    rotated = f"# rotated\r\n{old}\r\n\r\n{new}  # since January\r\n\r\n"
+    with_mark = f"{new}\n".encode("utf-8-sig")
+    return [
+        *(new, f" {new}\u200b\n", f"{old}\r{new}", f"{old}\n\ufeff{new}\n// end"),
+        *(rotated, rotated.encode("utf-16"), with_mark, with_mark.decode(), with_mark.decode("cp1252")),
+    ]
+
+
+class SecretFiles(unittest.TestCase):
+    def test_the_newest_secret_signs_tokens(self) -> None:
+        for content in saved_forms("o" * 43, "n" * 43):
+            with self.subTest(content):
+                self.assertEqual(jwt.decode(sign_token(content, "ada"), "n" * 43, ["HS256"])["sub"], "ada")
+
+    def test_a_key_of_django_signs_as_it_is(self) -> None:
+        for key in "#k(2=" + "x" * 45, "django-insecure-a#b$c" + "x" * 45:
+            self.assertEqual(jwt.decode(sign_token(f"{key}\n", "ada"), key, ["HS256"])["sub"], "ada")
+
+    def test_the_newest_api_key_is_sent(self) -> None:
+        for content in saved_forms("o" * 43, "n" * 43):
+            with self.subTest(content):
+                self.assertEqual(Client("http://localhost", content)._headers["authorization"], "Bearer " + "n" * 43)
+
+    def test_what_cannot_sign_is_refused(self) -> None:
+        for content, want in [
+            ("# only a comment, which is long enough", "fewer than 32"),
+            ("k" * 64 + "\nshort", "fewer than 32"),
+            ("-----BEGIN PRIVATE KEY-----\n" + "k" * 64, "PEM or JSON"),
+            (b"\xff" * 32, "not text"),
+        ]:
+            with self.subTest(content), self.assertRaisesRegex(ValueError, want):
+                sign_token(content, "ada")
 
 
 FIRST_CALL = """
@@ -102,6 +186,11 @@ class Signatures(unittest.TestCase):
     def test_each_secret_is_accepted(self) -> None:
         for key in self.old, self.new:
             self.assertEqual(verify(self.secrets, self.headers(key), b"[1]"), [1])
+
+    def test_each_form_of_the_file_is_read(self) -> None:
+        for content in saved_forms(*(f"whsec_{base64.b64encode(key).decode()}" for key in (self.old, self.new))):
+            with self.subTest(content):
+                self.assertEqual(verify(content, self.headers(self.new), b"[1]"), [1])
 
     def test_other_requests_are_rejected(self) -> None:
         for headers, body in [
@@ -143,6 +232,11 @@ class Streams(unittest.TestCase):
             json.loads(following.begin()), {"topics": [{"pattern": "t", "since": "1"}], "resume_token": "a"}
         )
         self.assertEqual(self.feed(following, {"heartbeat": {}}), [])
+
+    def test_a_huge_integer_does_not_end_the_stream(self) -> None:
+        line = '{"result": {"message": {"topic": "t", "event": "e", "payload": {"n": %s}}}}\n' % ("9" * 5000)
+        items = list(Subscription("t").feed(line.encode()))
+        self.assertEqual(items, [Message("t", "e", {"n": Decimal("9" * 5000)})])
 
     def test_each_loss_is_reported(self) -> None:
         results = {"subscribed": {"continued": True}}, {"subscribed": {"continued": False}}, {"erased": {"topic": "t"}}

@@ -10,6 +10,7 @@ import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from decimal import Decimal
 from itertools import islice
 from pathlib import Path
 from unittest import mock
@@ -18,6 +19,7 @@ import httpx
 from celery import Celery
 
 from skein_mesh import AsyncClient, Client, Message, Reset, SkeinError
+from skein_mesh._pool import MAX_OPEN_CALLS
 
 PATIENCE = 180  # seconds, for a busy machine
 
@@ -53,6 +55,37 @@ class Calls(WithRouter):
             for payload in {"text": "a\u2028b\x85c\n😀"}, {"text": "x" * 300_000}, {}, b"\x00\xff", b"":
                 cursor = self.skein.publish(self.topic, "e", payload)
                 self.assertEqual(next(items), Message(self.topic, "e", payload, cursor))
+
+    def test_a_row_and_its_trace_arrive(self) -> None:
+        trace, user = uuid.uuid4().hex, uuid.uuid4()
+        context = {"traceparent": f"00-{trace}-00f067aa0ba902b7-01", "tracestate": "app=1"}
+        with closing(self.skein.follow(self.topic)) as items:
+            self.assertIsInstance(next(items), Reset)
+            self.skein.publish(self.topic, "e", {"by": user, "sum": Decimal("9.90")}, exclude_user=user, **context)
+            message = next(items)
+
+        self.assertEqual(message.payload, {"by": str(user), "sum": "9.90"})
+        self.assertEqual((message.traceparent.split("-")[1], message.tracestate), (trace, "app=1"))
+
+    def test_concurrent_publishes_share_few_connections(self) -> None:
+        async def publish_all() -> list[str]:
+            async with AsyncClient.from_env(patience=PATIENCE) as client:
+                return await asyncio.gather(*(client.publish(self.topic, "e") for _ in range(1000)))
+
+        counts = {"open": 0, "most": 0}
+        send = httpx.AsyncHTTPTransport.handle_async_request
+
+        async def counted(transport: httpx.AsyncHTTPTransport, request: httpx.Request) -> httpx.Response:
+            counts["open"] += 1
+            counts["most"] = max(counts.values())
+            try:
+                return await send(transport, request)
+            finally:
+                counts["open"] -= 1
+
+        with mock.patch.object(httpx.AsyncHTTPTransport, "handle_async_request", counted):
+            self.assertEqual(len(set(asyncio.run(publish_all()))), 1000)
+        self.assertLessEqual(counts["most"], MAX_OPEN_CALLS)
 
     def test_refused_messages_stop_no_others(self) -> None:
         messages = [{"topic": self.topic, "event": "e", "payload": {"n": n}} for n in range(1500)]
@@ -134,10 +167,16 @@ class Forks(WithRouter):
         self.assertEqual(len(set(cursors)), len(cursors))
 
     def test_gunicorn_with_preload(self) -> None:
+        self.publish_through_gunicorn("sync")
+
+    def test_gevent_workers_with_preload(self) -> None:
+        self.publish_through_gunicorn("gevent")
+
+    def publish_through_gunicorn(self, workers: str) -> None:
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         url = f"http://127.0.0.1:{listener.getsockname()[1]}/{self.topic}"
         options = "--preload", "--no-control-socket", "--workers=3", f"--bind=fd://{listener.fileno()}"
-        self.start("gunicorn", *options, "workers:web", pass_fds=[listener.fileno()])
+        self.start("gunicorn", *options, f"--worker-class={workers}", "workers:web", pass_fds=[listener.fileno()])
 
         with httpx.Client(timeout=PATIENCE, trust_env=False) as web, ThreadPoolExecutor(6) as threads:
             self.check(list(threads.map(lambda n: web.get(f"{url}?{n}").raise_for_status().text, range(30))))
