@@ -36,7 +36,7 @@ func TestChangedSettingsEndTheCachedResult(t *testing.T) {
 	}
 
 	const rules = "\nnamespaces: [{topics: room, join: open, push: handler, handler: 'http://${APP_GRPC}/${ROUTE:-a}'}]\n"
-	keys := "connect: open\ntoken_keys: " + filepath.Join(folder, "token.key")
+	keys := "connect: open\ntoken_secrets: " + filepath.Join(folder, "token.key")
 	write("token.key", "Zk3v9QpX1mC7tLw0Rb5yHn8sJd2gEa6uVo4iTc")
 	write("skein.yaml", keys+rules)
 	t.Setenv("RULES", filepath.Join(folder, "skein.yaml"))

@@ -37,7 +37,8 @@ services:
   edge:
     environment:
       <<: *rules
-      SKEIN_TOKEN_KEYS: /run/secrets/token_key
+      SKEIN_TOKEN_SECRETS: /run/secrets/token_key
+      SKEIN_TOKEN_KEYS: /run/secrets/token_key # only for a rollback to 0.15.0, which lacks the other option
     secrets: [token_key]
 
   # Compose builds the example only for the command "build chat".

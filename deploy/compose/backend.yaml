@@ -56,7 +56,8 @@ services:
   edge:
     environment:
       <<: *namespaces
-      SKEIN_TOKEN_KEYS: /run/secrets/token_key
+      SKEIN_TOKEN_SECRETS: /run/secrets/token_key
+      SKEIN_TOKEN_KEYS: /run/secrets/token_key # only for a rollback to 0.15.0, which lacks the other option
     secrets: [token_key]
 
   chat:

@@ -10,7 +10,7 @@ edge:
         # receive, write push: deny.
         - {topics: "room:*", join: handler, push: handler, handler: "http://app.default:8000/skein", history: {size: 1000}}
     connect: token
-    token-keys: /etc/skein/secrets/skein-tokens/token.key
+    token-secrets: /etc/skein/secrets/skein-tokens/token.key
 
 router:
   secrets: [skein-backend]

@@ -1,7 +1,7 @@
 demo: false
 check_origin: ["http://127.0.0.1:8080", "http://localhost:8080"]
 
-token_keys: secret.key
+token_secrets: secret.key
 connect: token
 namespaces:
   - topics: ["answer:{sub}:*", "chat:{sub}:*"] # each user can join only their own

@@ -1,5 +1,5 @@
 connect: token
-token_keys: secret.key
+token_secrets: secret.key
 namespaces:
   - topics: "order:{orders}" # the claim orders lists the orders of the user
     history: {size: 100}

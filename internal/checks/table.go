@@ -95,7 +95,7 @@ var (
 	SecondServer = note("second-server", notice, 0, "one-server.md#run-exactly-one-copy").
 			headline("Nothing has failed here, but another copy of skein serve seems to share the clients")
 
-	// The operator may have chosen this text.
+	// Only a process of 0.15.0 reports it. The operator may have chosen this text.
 	DoubtfulSecret = note("doubtful-secret", notice, 0, "rotate-secrets.md#text-that-is-no-secret").
 			headline("Nothing has failed, but others may be able to guess a secret")
 

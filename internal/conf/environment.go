@@ -70,8 +70,8 @@ func (s Source) unknownVariables(opts []*option) []Warning {
 // usualNames explains the names that other servers have for some options. They are no findings, because a backend
 // or the file may read such a variable.
 var usualNames = map[string]string{ //nolint:gochecknoglobals,gosec // a constant table of names, without secrets
-	"TOKEN_SECRET": "SKEIN_TOKEN_KEYS names the file with the secret of tokens.",
-	"JWT_SECRET":   "SKEIN_TOKEN_KEYS names the file with the secret of tokens.",
+	"TOKEN_SECRET": "SKEIN_TOKEN_SECRETS names the file with the secret of tokens.",
+	"JWT_SECRET":   "SKEIN_TOKEN_SECRETS names the file with the secret of tokens.",
 	"REDIS":        "SKEIN_HISTORY_STORE takes the URL of Redis.",
 	"REDIS_URL":    "SKEIN_HISTORY_STORE takes the URL of Redis.",
 	"VALKEY_URL":   "SKEIN_HISTORY_STORE takes the URL of Valkey.",

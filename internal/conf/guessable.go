@@ -1,7 +1,6 @@
 package conf
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 	"net/url"
@@ -13,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
-// impossibleSecrets returns a problem for each option whose value has a text that cannot be a secret. The
+// impossibleSecrets returns a problem for each option whose value has a placeholder for a secret. The
 // code that uses a file checks its content.
 func impossibleSecrets(opts []*option) (problems []string) {
 	for _, o := range opts {
@@ -29,13 +28,13 @@ func impossibleSecrets(opts []*option) (problems []string) {
 	return problems
 }
 
-// guessableSecrets returns a warning for each option that has a public example key or a doubtful secret.
+// guessableSecrets returns a warning for each option that has a public example key.
 func guessableSecrets(opts []*option) []Warning {
 	var all []Warning
 	for _, o := range opts {
 		for name, cell := range o.cells() {
-			if text := cell.weakness(); text != "" {
-				all = append(all, Warning{Option: name, Text: text, Fix: replaceSecret(o.name, text)})
+			if cell.hasExample() {
+				all = append(all, Warning{Option: name, Text: keyfile.ExampleProblem, Fix: replaceExample(o.name)})
 			}
 		}
 	}
@@ -106,25 +105,11 @@ func unescaped(text string) string {
 	return text
 }
 
-// weakness says why others may know a secret of the option, or returns "".
-func (o *option) weakness() (warning string) {
-	secrets, files := o.secrets()
-	example := slices.ContainsFunc(o.values(), keyfile.HasExample) // also as a hash
-	for _, secret := range secrets {
-		warning = cmp.Or(warning, keyfile.Doubt(secret))
-	}
-
-	for _, path := range files {
-		if data := peek(path); len(data) > 0 {
-			example = example || keyfile.FileHasExample(data)
-			warning = cmp.Or(warning, keyfile.FileDoubt(path, data))
-		}
-	}
-
-	if example {
-		return keyfile.ExampleProblem
-	}
-	return warning
+// hasExample reports whether the option, or a file that it names, has a public example key.
+func (o *option) hasExample() bool {
+	_, files := o.secrets()
+	inFile := func(path string) bool { return keyfile.FileHasExample(peek(path)) }
+	return slices.ContainsFunc(o.values(), keyfile.HasExample) || slices.ContainsFunc(files, inFile)
 }
 
 // peek returns the content of a file, and leaves errors to the code that uses it. It skips a pipe, because
@@ -137,11 +122,11 @@ func peek(path string) []byte {
 	return data
 }
 
-// replaceSecret says how to replace the secret of an option that has a weakness.
-func replaceSecret(option, weakness string) string {
+// replaceExample says how to replace the example key of an option.
+func replaceExample(option string) string {
 	how := "replace it with the output of openssl rand -hex 32, also in the server that checks it"
 	switch option {
-	case "token-keys":
+	case "token-secrets", "token-keys":
 		how = "create a key with skein keys token, and sign your tokens with it"
 	case "api-keys":
 		how = "create a key with skein keys api, and give it to your backend"
@@ -152,10 +137,5 @@ func replaceSecret(option, weakness string) string {
 	case "handler-secret", "handler-secret-file":
 		how = "create a secret with echo whsec_$(openssl rand -base64 32), and give it to your backend"
 	}
-
-	unless := "Unless you chose this secret yourself, "
-	if weakness == keyfile.ExampleProblem {
-		unless = "Unless you are only trying Skein, "
-	}
-	return unless + how + ". The steps are in docs/rotate-secrets.md#example-keys."
+	return "Unless you are only trying Skein, " + how + ". The steps are in docs/rotate-secrets.md#example-keys."
 }

@@ -9,7 +9,7 @@ import (
 )
 
 type withSecrets struct {
-	Files []string `conf:"token-keys" secret:"file"`
+	Files []string `conf:"token-secrets" secret:"file"`
 	Keys  []string `conf:"gossip-keys" secret:"true"`
 	Store string   `conf:"history-store"`
 	Rows  []keyRow `conf:"api-keys"`
@@ -40,13 +40,11 @@ func TestWarningsNameTheOptionsWithExampleKeys(t *testing.T) {
 		want []string
 	}{
 		{withSecrets{Files: []string{own, "missing.key", t.TempDir()}, Store: "redis://:own-password@foo"}, nil},
-		{withSecrets{Files: []string{own, examples + "token.key"}}, []string{"token-keys"}},
-		{withSecrets{Files: []string{examples + "backend.key"}}, []string{"token-keys"}},
+		{withSecrets{Files: []string{own, examples + "token.key"}}, []string{"token-secrets"}},
+		{withSecrets{Files: []string{examples + "backend.key"}}, []string{"token-secrets"}},
 		{withSecrets{Keys: []string{strings.Repeat("A", 43) + "=", gossip}}, []string{"gossip-keys"}},
 		{withSecrets{Store: "redis://:skein-example-password-not-secret@valkey:6379/0"}, []string{"history-store"}},
 		{withSecrets{Store: "redis://valkey?password_file=" + examples + "token.key"}, []string{"history-store"}},
-		{withSecrets{Store: "redis://:changeme@valkey"}, []string{"history-store"}},
-		{withSecrets{Headers: []string{"Authorization: Bearer your-api-key"}}, []string{"handler-headers"}},
 		{
 			withSecrets{Rows: []keyRow{{"a", "", examples + "backend.key"}, {"b", "", own}, {"c", hash, ""}}},
 			[]string{`api-keys "a"`, `api-keys "c"`},

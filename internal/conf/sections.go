@@ -12,7 +12,7 @@ import (
 // set; an option that is below two headings belongs to the first one.
 var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a constant table
 	{"Main options", `namespaces config id listen grpc grpc-advertise http presence-grpc gossip join admin agent routers
-		check-origin connect token-keys api-keys max-moves-per-second log-level`},
+		check-origin connect token-secrets token-keys api-keys max-moves-per-second log-level`},
 	{"WebSocket and long-poll", `demo supabase* mounts compress subprotocols websocket-only longpoll-* sse
 		proxy-protocol proxy-protocol-from`},
 	{"Client authentication", "token-* explain-rejections"},
@@ -38,9 +38,9 @@ const tuning = `engine writer loops uplink-bytes edge-bytes peer-bytes buffer-by
 	discovery-interval token-jwks-refresh max-pending-pushes drain-wait`
 
 // oneServer lists the options in the --help of a process that runs alone.
-const oneServer = `namespaces config listen http grpc presence-grpc admin check-origin connect token-keys api-keys log-level
-	demo sse supabase token-jwks token-issuer token-audience connect-cookies connect-handler events-handler handler-secret
-	database watch-config public-tls-* dashboard output help* version`
+const oneServer = `namespaces config listen http grpc presence-grpc admin check-origin connect token-secrets token-keys
+	api-keys log-level demo sse supabase token-jwks token-issuer token-audience connect-cookies connect-handler events-handler
+	handler-secret database watch-config public-tls-* dashboard output help* version`
 
 // inHelp reports whether --help shows an option. --help-all shows the others, too.
 func inHelp(option string, alone bool) bool {

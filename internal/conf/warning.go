@@ -18,7 +18,7 @@ func (w Warning) String() string { return w.Option + ": " + w.Text + ". " + w.Fi
 
 // Warnings returns the warnings of cfg, a pointer to a valid configuration. They come from
 // the method Warnings() []Warning of cfg and of each struct of options in it, except the
-// elements of tables. An option with a public example key or a doubtful secret has a warning, too,
+// elements of tables. An option with a public example key has a warning, too,
 // so Warnings reads the files of secrets.
 func Warnings(cfg any) []Warning {
 	return appendWarnings(guessableSecrets(options(cfg)), reflect.ValueOf(cfg).Elem())

@@ -48,13 +48,13 @@ func (p *provider) load(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 	secret := ""
 	if p.options.SecretFile != "" {
 		data, err := keyfile.Read(p.options.SecretFile)
+		secret = keyfile.Value(data)
 		if err == nil {
-			err = keyfile.CheckFile(p.options.SecretFile, data)
+			err = keyfile.CheckSecret(secret)
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("dashboard-oidc-secret-file: %w", err)
 		}
-		secret = keyfile.Value(data)
 	}
 
 	p.mu.Lock()

@@ -2,7 +2,6 @@ package keyfile
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -11,7 +10,7 @@ import (
 var (
 	ErrShortened = errors.New("a secret is only the beginning of a previous one; write the whole secret")
 	ErrHidden    = errors.New("still has the text of a previous key, which would no longer be valid; " +
-		"put a line break between two keys, remove other text from their lines, and use separate files for binary secrets and for public keys. " +
+		"put a line break between two keys, and remove other text from their lines. " +
 		"To withdraw the key, delete it or begin its line with #")
 )
 
@@ -37,21 +36,4 @@ func CheckChange[S ~string | ~[]byte](before, now []S) error {
 		}
 	}
 	return nil
-}
-
-var anyComment = regexp.MustCompile(`(?m)(^|\s)(#|// |; ).*`)
-
-// Mentions returns a function that reports whether a file contains a text outside of comments.
-// The encoding of the file, spaces and line breaks make no difference.
-func Mentions(data []byte) func(text []byte) bool {
-	squeezed := func(data []byte) string {
-		return strings.Join(strings.Fields(unescape(anyComment.ReplaceAllString(Text(data), ""))), "")
-	}
-
-	whole := squeezed(data)
-	return func(text []byte) bool {
-		const minLength = 16 // What remains of a text with a comment can be too short to mean anything.
-		part := squeezed(text)
-		return len(part) >= minLength && strings.Contains(whole, part)
-	}
 }

@@ -57,6 +57,8 @@ func HasExample(text string) bool {
 	return slices.ContainsFunc(keyWord.FindAllString(text, -1), isExample)
 }
 
+var anyComment = regexp.MustCompile(`(?m)(^|\s)(#|// |; ).*`)
+
 // FileHasExample is [HasExample] for the content of a file with keys, without its comments.
 func FileHasExample(data []byte) bool { return HasExample(anyComment.ReplaceAllString(Text(data), "")) }
 

@@ -10,10 +10,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// Material contains the keys of a file. It is empty for a file of secrets.
+// Material contains the keys of a file.
 type Material struct {
 	Blocks []*pem.Block // keys and certificates; see [Key]
 	JWKs   [][]byte     // JSON values, each with one or more JSON Web Keys
@@ -26,10 +27,8 @@ func (m Material) Found() bool { return len(m.Blocks)+len(m.JWKs) > 0 }
 // maxLayers is how often a key can be encoded: a Kubernetes Secret has the base64 of PEM.
 const maxLayers = 3
 
-// Find returns the key material in a file. If it returns neither material nor an error,
-// the file can be a secret. A file with traces of a key that Find cannot read is an error,
-// because everyone who knows a public key could otherwise sign with it. With the error,
-// Find returns the keys that it could read.
+// Find returns the key material in a file, which is empty if the file has none. A damaged key is an
+// error, with which Find returns the keys that it could read.
 func Find(data []byte) (Material, error) {
 	layer := data
 	for range maxLayers {
@@ -52,12 +51,27 @@ func Find(data []byte) (Material, error) {
 		}
 		onlyJWKs := len(jwks) > 0 && strings.Trim(text, ", \t\n") == ""
 		if len(blocks) > 0 || onlyJWKs {
-			return Material{Blocks: blocks, JWKs: jwks, Rest: rest}, checkTraces([]byte(rest), maxLayers-1, keyTraces)
+			return Material{Blocks: blocks, JWKs: jwks, Rest: rest}, checkRest(rest)
 		}
 
 		layer = decode(unescape(value))
 	}
-	return Material{}, checkSecret(data)
+
+	if strings.Contains(comment.ReplaceAllString(Text(data), ""), "-----BEGIN") {
+		return Material{}, errors.New("PEM: has no complete block; save the whole key as PEM or JWK")
+	}
+	return Material{}, nil
+}
+
+// checkRest returns an error if the text around the keys of a file has the beginning of another one.
+func checkRest(rest string) error {
+	const minLength = 32 // Shorter words can be names.
+	beginsKey := func(word string) bool { return len(word) >= minLength && encodedLength(word) > 0 }
+	if strings.Contains(rest, "-----BEGIN") || slices.ContainsFunc(base64Word.FindAllString(rest, -1), beginsKey) {
+		return errors.New("contains a key that is damaged, or in another form than the others; " +
+			"save each whole key as PEM or JWK")
+	}
+	return nil
 }
 
 var hexSeparator = regexp.MustCompile(`0x|\\x|[\s:,-]`)

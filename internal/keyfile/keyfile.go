@@ -1,6 +1,6 @@
 // Package keyfile reads the files that contain keys, certificates and secrets, in the
-// forms in which editors, shells and identity providers save them. It also decides whether a text
-// can be a secret at all, and whether everybody knows it.
+// forms in which editors, shells and identity providers save them. It also recognizes placeholders
+// and public example keys.
 //
 // No error of this package contains a secret, not even if an option has the secret itself
 // instead of the name of its file.
@@ -41,9 +41,8 @@ func Name(path string) string {
 
 var (
 	longWord = regexp.MustCompile(`[\w+/=-]{16,}`)
-	fileName = regexp.MustCompile(wholly(
-		`[\w./~-]+\.(?i:ya?ml|json|toml|conf|env|pem|keys?|pub|crt)`, `[.~]*(?:/[a-z][a-z\d_.-]{0,14})+/?`,
-	))
+	fileName = regexp.MustCompile(`^([\w./~-]+\.(?i:ya?ml|json|toml|conf|env|pem|keys?|pub|crt)|` +
+		`[.~]*(/[a-z][a-z\d_.-]{0,14})+/?)$`)
 )
 
 // Misplaced returns the printable form of an unknown key or a stray argument. It hides a text with
@@ -86,13 +85,13 @@ func Read(path string) ([]byte, error) {
 	return data, err
 }
 
-// readChecked is [Read] with [CheckFile].
+// readChecked is [Read] with [CheckSecret].
 func readChecked(path string) ([]byte, error) {
 	data, err := Read(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckFile(path, data); err != nil {
+	if err := CheckSecret(Value(data)); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return data, nil

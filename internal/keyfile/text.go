@@ -40,16 +40,16 @@ var (
 // Value returns the [Text] of a file without what surrounds a value in a file of settings:
 // spaces, comment lines, the name of a variable, and quotes.
 func Value(data []byte) string {
-	text := trim(Text(data))
-	if rest := trim(comment.ReplaceAllString(text, "")); rest != "" { // a password can begin with #
+	text := Trim(Text(data))
+	if rest := Trim(comment.ReplaceAllString(text, "")); rest != "" { // a password can begin with #
 		text = rest
 	}
 	return quoted.ReplaceAllString(variable.ReplaceAllString(text, "$7"), "$1$2$3")
 }
 
-// trim removes spaces and invisible characters, which come with text that is copied from a
+// Trim removes spaces and invisible characters, which come with text that is copied from a
 // web page, from both ends.
-func trim(text string) string {
+func Trim(text string) string {
 	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) })
 }
 

@@ -72,8 +72,8 @@ func (a Allowances) AddOptions(r, other Rules) {
 // AddGroup adds the tokens that an edge accepts beyond those of an edge in another group. Groups with different keys
 // have different clients.
 func (a Allowances) AddGroup(r, other Rules) {
-	same := func(key string) bool { return r.digests[key] == other.digests[key] }
-	if same("token_keys") && same("token_jwks") {
+	same := func(key string) bool { return other.digests[key] == "" || !r.differs(key, other.digests[key]) }
+	if same("token_secrets") && same("token_keys") && same("token_jwks") {
 		a.addTokens(r, other)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/conf"
@@ -82,15 +81,11 @@ func (n *Node) describeConfiguration(info *adminv1.NodeInfo) {
 }
 
 func findingOf(w conf.Warning) *adminv1.Finding {
-	weakKey := checks.Details{
-		Subject: w.Option, Text: w.Option + " " + w.Text, Advice: w.Fix,
-		Meaning: "A key that others know protects nothing: they can use it as your own backend or servers do.",
-	}
-	switch {
-	case w.Text == keyfile.ExampleProblem:
-		return checks.ExampleKey.Finding(weakKey)
-	case strings.HasPrefix(w.Text, keyfile.Doubtful):
-		return checks.DoubtfulSecret.Finding(weakKey)
+	if w.Text == keyfile.ExampleProblem {
+		return checks.ExampleKey.Finding(checks.Details{
+			Subject: w.Option, Text: w.Option + " " + w.Text, Advice: w.Fix,
+			Meaning: "A key that others know protects nothing: they can use it as your own backend or servers do.",
+		})
 	}
 
 	text := w.Option + ": " + w.Text // also the subject, because one option can have several warnings

@@ -20,7 +20,7 @@ type version struct {
 
 var (
 	// protects matches the options whose defaults accept more clients or callers.
-	protects = regexp.MustCompile(`^(namespaces|connect|check_origin|api_keys|supabase_keys|handler_secret(_files?)?|token_(keys|jwks|issuer|audience|require_exp))$`)
+	protects = regexp.MustCompile(`^(namespaces|connect|check_origin|api_keys|supabase_keys|handler_secret(_files?)?|token_(secrets|keys|jwks|issuer|audience|require_exp))$`)
 	// protectsMount matches the same for a mount.
 	protectsMount = regexp.MustCompile(`^mounts\[.*\]\.(connect|check_origin)$`)
 	// endMarker is the line with which YAML ends a document, at the end of a file.
@@ -85,9 +85,9 @@ func complete(running, next version) error {
 
 // replaced reports whether another key provides what a missing one did.
 func replaced(key string, keys []string) bool {
-	for _, same := range [][]string{{"token_keys", "token_jwks"}, {"handler_secret", "handler_secret_file"}} {
+	for _, same := range [][]string{{"token_secrets", "token_keys", "token_jwks"}, {"handler_secret", "handler_secret_file"}} {
 		if slices.Contains(same, key) {
-			return slices.Contains(keys, same[0]) || slices.Contains(keys, same[1])
+			return slices.ContainsFunc(same, func(other string) bool { return slices.Contains(keys, other) })
 		}
 	}
 	return false

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/conf"
-	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/internal/node"
 	"github.com/skein-mesh/skein/internal/reload"
@@ -449,26 +448,4 @@ func TestProcessReportsConnectOfItsFile(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", c[0], got, c[1])
 		}
 	}
-}
-
-func TestOnlyARequestConfirmsChangedKeyFiles(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		p := start(t, "watch_config: true\nconnect: open\n")
-		confirmed := make(chan struct{}, 2)
-		p.node.AddFiles(func(ctx context.Context) {
-			if keyfile.CheckReplacement(ctx, []byte("x7Kq9fT2mW4zR8vB1nC6yH3jL5pD0sGa")) == nil {
-				confirmed <- struct{}{}
-			}
-		})
-		go p.Run(t.Context(), nil)
-		write(t, p.path, "watch_config: true\nconnect: token\n")
-		time.Sleep(time.Minute) // virtual time
-		if got := p.options().Connect; got != "token" || len(confirmed) != 0 {
-			t.Errorf("after a change: got connect %s and %d confirmations, want token and 0", got, len(confirmed))
-		}
-		p.Reloader.Reload(t.Context(), "SIGHUP")
-		if len(confirmed) != 1 {
-			t.Errorf("after a request: got %d confirmations, want 1", len(confirmed))
-		}
-	})
 }

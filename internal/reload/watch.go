@@ -9,8 +9,6 @@ import (
 	"slices"
 	"sync"
 	"syscall"
-
-	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // Hangups returns a channel that receives SIGHUP. From then on, this signal does not end the
@@ -25,7 +23,7 @@ func Hangups() <-chan os.Signal {
 func (r *Reloader[C]) Run(ctx context.Context, hangups <-chan os.Signal) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	watching.Go(func() { r.watcher.Run(ctx, r.paths, func() { r.react(keyfile.Unattended(ctx)) }) })
+	watching.Go(func() { r.watcher.Run(ctx, r.paths, func() { r.react(ctx) }) })
 
 	for {
 		select {

@@ -48,7 +48,7 @@ var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
 	{allSteps, "token_missing|token required", usual, "Let the client send its token in the parameter that token_param names. " +
 		"A proxy or CDN must forward the query string, and the header Sec-WebSocket-Protocol, which carries authToken. " +
 		"With connect: open, an invalid token of a socket counts as none."},
-	{allSteps, "token_invalid|token invalid", anybody, "Sign tokens with a key of token_keys, and with the audience and the issuer that Skein expects."},
+	{allSteps, "token_invalid|token invalid", anybody, "Sign tokens with a key of token_secrets or token_keys, and with the audience and the issuer that Skein expects."},
 	{allSteps, "token_expired|token expired|authorization expired", usual, "Give clients a new token before the old one expires. The claim exp is in seconds since 1970; also check the clocks."},
 	{allSteps, "user_unexpected|another user|login required", usual,
 		"Give the client its user exactly as the connect handler or the token names it. If tokens do not use the claim sub, set token_user_claim."},

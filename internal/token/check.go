@@ -157,7 +157,7 @@ var (
 	errNoKey    = errors.New("unknown key")
 	errSlow     = errors.New("its check takes too long")
 	errNoJWT    = errors.New("is not a JSON Web Token")
-	errNoConfig = errors.New("neither token-keys nor token-jwks is configured")
+	errNoConfig = errors.New("none of token-secrets, token-keys and token-jwks is configured")
 )
 
 // isJWT reports whether a text begins with the header of a JSON Web Token. Tokens

@@ -2,6 +2,7 @@ package token
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,8 @@ import (
 
 // Config contains the rules for valid tokens.
 type Config struct {
-	Keys          []string      `conf:"token-keys" usage:"files with keys that verify the tokens of clients: public keys or certificates as PEM, DER or base64, a JWK or JWKS, or secrets, one per line, raw or as base64; read again when they change" secret:"file"`
+	Keys          []string      `conf:"token-keys" usage:"files with public keys that verify the tokens of clients, as PEM, DER, JWK or JWKS; read again when they change" secret:"file"`
+	Secrets       []string      `conf:"token-secrets" usage:"files with shared secrets that verify the tokens of clients, one of at least 32 bytes in each line; read again when they change" secret:"file"`
 	JWKS          string        `conf:"token-jwks" usage:"URL of a JWKS with keys that verify the tokens of clients; use https unless you trust the network"`
 	Refresh       time.Duration `conf:"token-jwks-refresh" usage:"time between two fetches of the JWKS; a token with an unknown key id causes an earlier fetch"`
 	Issuer        string        `conf:"token-issuer" usage:"claim iss that tokens must have; empty for any"`
@@ -38,8 +40,8 @@ const (
 // Validate returns all errors in c. It does not read files.
 func (c Config) Validate() error {
 	var p conf.Problems
-	for _, path := range c.Keys {
-		p.Check(path != "", "token-keys: a name is empty")
+	for _, s := range c.sources() {
+		p.Check(s.path != "", "%s: a name is empty", s.option)
 	}
 
 	if c.JWKS != "" {
@@ -64,4 +66,27 @@ func (c Config) Validate() error {
 }
 
 // Enabled reports whether any keys are configured.
-func (c Config) Enabled() bool { return len(c.Keys) > 0 || c.JWKS != "" }
+func (c Config) Enabled() bool { return len(c.Keys) > 0 || len(c.Secrets) > 0 || c.JWKS != "" }
+
+// The options that name files.
+const (
+	keysOption    = "token-keys"
+	secretsOption = "token-secrets" //nolint:gosec // the name of an option
+)
+
+// source is a key file. Its option says what it contains.
+type source struct{ option, path string }
+
+func (c Config) sources() []source {
+	var all []source
+	for _, path := range c.Keys {
+		// A configuration that 0.15.0 can run too has its secrets in both options. See package previous.
+		if !slices.Contains(c.Secrets, path) {
+			all = append(all, source{keysOption, path})
+		}
+	}
+	for _, path := range c.Secrets {
+		all = append(all, source{secretsOption, path})
+	}
+	return all
+}

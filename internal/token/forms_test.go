@@ -8,10 +8,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
-	"math/rand/v2"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -79,7 +76,8 @@ func TestPublicKeyInEveryFormVerifiesItsTokens(t *testing.T) {
 		}
 		signed := p.sign(t, "", nil)
 		for name, file := range files {
-			keys, err := readKeys([]byte(file))
+			read, err := readKeys([]byte(file))
+			keys := read.keys
 			if v, _ := newRules(Default()).check(signed, newKeySet(keys, false), anyTime); len(keys) != 1 || v.outcome != accepted {
 				t.Errorf("%s, %s: %d keys, %s, %v", algorithm, name, len(keys), v.outcome, err)
 			}
@@ -87,10 +85,14 @@ func TestPublicKeyInEveryFormVerifiesItsTokens(t *testing.T) {
 	}
 }
 
-func TestPublicTextIsNeverASecret(t *testing.T) {
+func TestOtherTextInTokenKeysIsNeverASecret(t *testing.T) {
 	rsa, ec := derOf(pairs()["RS256"]), derOf(pairs()["ES256"])
-	modulus := rsa[33 : 33+256]
+	modulus, raw := rsa[33:33+256], derOf(pairs()["EdDSA"])[12:]
 	for name, form := range map[string]string{
+		"raw Ed25519":          raw,
+		"Ed25519 in base64":    b64(raw),
+		"x of Ed25519":         base64.RawURLEncoding.EncodeToString([]byte(raw)),
+		"Ed25519 in hex":       hex.EncodeToString([]byte(raw)),
 		"cut at the end":       b64(rsa)[:200],
 		"cut at the beginning": b64(rsa)[65:],
 		"a character is lost":  b64(ec)[:70] + b64(ec)[71:],
@@ -112,8 +114,8 @@ func TestPublicTextIsNeverASecret(t *testing.T) {
 		"one of two is cut":    string(pairs()["ES256"].public) + b64(rsa)[:200],
 	} {
 		for how, save := range savings {
-			if keys, err := readKeys([]byte(save(form))); err == nil {
-				t.Errorf("%s, %s: read as %v", name, how, keys[0].methods)
+			if read, err := readKeys([]byte(save(form))); err == nil {
+				t.Errorf("%s, %s: read as %v", name, how, read.keys[0].methods)
 			}
 		}
 	}
@@ -126,50 +128,6 @@ func TestKeyInACommentIsNotUsed(t *testing.T) {
 	}
 	if _, err := readKeys([]byte(old)); err == nil {
 		t.Error("the comment alone was accepted")
-	}
-}
-
-func TestBareEd25519KeyIsRecognizedByItsName(t *testing.T) {
-	bare := b64(derOf(pairs()["EdDSA"])[12:])
-	for name, text := range map[string]string{"ed25519.pub": bare, "jwt_public_key": bare, "key": "JWT_PUBLIC_KEY=" + bare} {
-		path := filepath.Join(t.TempDir(), name)
-		os.WriteFile(path, []byte(text), 0o600)
-		if _, err := readFile(path, nil); err == nil {
-			t.Errorf("%s was accepted", name)
-		}
-	}
-}
-
-func TestSecretsStaySecrets(t *testing.T) {
-	works := func(file, secret string) {
-		t.Helper()
-		signed, _ := jwt.New(jwt.SigningMethodHS256).SignedString([]byte(secret))
-		keys, err := readKeys([]byte(file))
-		if v, _ := newRules(Default()).check(signed, newKeySet(keys, false), anyTime); v.outcome != accepted {
-			t.Errorf("%q: %s, %v", file, v.outcome, err)
-		}
-	}
-	long := strings.Repeat("x7", 16)
-	for _, secret := range []string{
-		"django-insecure-#a=b$c%0a(d)*e+" + long, "MIIB" + long, "ssh-" + long, "AB=" + long, "#" + long, "[" + long + "]",
-		"this is not a public key, but a passphrase", "пароль, который никто не знает",
-	} {
-		for how, save := range savings {
-			if secret[0] < 0x80 || !strings.HasPrefix(how, "UTF-16") {
-				works(save(secret), secret)
-			}
-		}
-	}
-	works(`"`+long+`"`, `"`+long+`"`) // the backend reads the same file
-	works("APP_KEY=base64:"+b64(long), long)
-	random := rand.NewChaCha8([32]byte{})
-	for i := range 60 {
-		data := make([]byte, 32+16*(i%3))
-		random.Read(data)
-		secret := []string{"", "\xff\xfe", "\x30\x82", "{"}[i%4] + string(data)
-		works(secret, secret)
-		works(b64(secret), secret)
-		works(hex.EncodeToString(data), hex.EncodeToString(data))
 	}
 }
 

@@ -70,11 +70,11 @@ func set(tb testing.TB, files ...[]byte) *keySet {
 	tb.Helper()
 	var all []*key
 	for _, f := range files {
-		keys, err := readKeys(f)
+		c, err := readEither(f)
 		if err != nil {
 			tb.Fatal(err)
 		}
-		all = append(all, keys...)
+		all = append(all, c.keys...)
 	}
 	return newKeySet(all, false)
 }
@@ -84,11 +84,11 @@ func jwks(tb testing.TB, keys map[string]pair) []byte {
 	tb.Helper()
 	set := jwkset.JWKSMarshal{Keys: []jwkset.JWKMarshal{}}
 	for id, p := range keys {
-		read, err := readKeys(p.public)
+		read, err := readEither(p.public)
 		if err != nil {
 			tb.Fatal(err)
 		}
-		jwk, err := jwkset.NewJWKFromKey(read[0].material, jwkset.JWKOptions{
+		jwk, err := jwkset.NewJWKFromKey(read.keys[0].material, jwkset.JWKOptions{
 			Metadata: jwkset.JWKMetadataOptions{KID: id, USE: jwkset.UseSig},
 		})
 		if err != nil {

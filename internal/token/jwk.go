@@ -1,7 +1,6 @@
 package token
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -75,7 +74,6 @@ func (j *jwk) read(text []byte) (*key, error) {
 		return nil, nil
 	}
 
-	text = []byte(cmp.Or(j.N, j.X, j.K))
 	for _, number := range []*string{&j.N, &j.E, &j.X, &j.Y, &j.K} { // some providers use the other alphabet
 		*number = strings.NewReplacer("+", "-", "/", "_").Replace(*number)
 	}
@@ -88,7 +86,7 @@ func (j *jwk) read(text []byte) (*key, error) {
 		return nil, err
 	}
 
-	k.id, k.text = keyID(j.ID), text
+	k.id = keyID(j.ID)
 	switch {
 	case j.Algorithm == "":
 	case !k.verifies(j.Algorithm):

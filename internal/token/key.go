@@ -25,7 +25,6 @@ type key struct {
 	material any      // for package jwt: a public key, or []byte
 	private  any      // key for signing; nil if it is not known
 	cost     time.Duration
-	text     []byte // It is the part of a PEM block or a JWK by which people recognize the key in its file.
 }
 
 // Estimated duration of a check on a slow processor, for each type of key; see

@@ -1,16 +1,12 @@
 package token
 
 import (
-	"bytes"
-	"encoding/base64"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/skein-mesh/skein/internal/keyfile"
 )
@@ -24,73 +20,70 @@ const (
 // content is the result of reading a key file.
 type content struct {
 	keys    []*key
-	secrets [][]byte // as the operator wrote them; each gives several keys
-	nonKey  error    // describes a part of the file that is no key, but may be meant as one
-	unclear error    // It describes a line that seems to contain a secret, but does not give it as a key.
+	secrets []string // the lines of a file of secrets; each can give several keys
 }
 
-// add adds the secrets that c does not have yet.
-func (c *content) add(secrets []*key) {
-	for _, k := range secrets {
-		if !c.has(k.secret()) {
-			c.keys = append(c.keys, k)
-		}
-	}
+func (c *content) has(wanted *key) bool {
+	return slices.ContainsFunc(c.keys, func(k *key) bool { return k.fingerprint() == wanted.fingerprint() })
 }
 
-func (c *content) has(secret []byte) bool {
-	return slices.ContainsFunc(c.keys, func(k *key) bool { return bytes.Equal(k.secret(), secret) })
-}
+// errNoMaterial cannot say which of its causes applies, because a raw public key looks exactly like a secret.
+var errNoMaterial = errors.New("has no key as PEM or JWK. " +
+	"If it is a shared secret, rename the option to token_secrets (--token-secrets, SKEIN_TOKEN_SECRETS). " +
+	"If it is a public key, save it as PEM or JWK, because as a secret it would let anybody sign tokens")
 
-// readKeys returns the keys of [readContent].
-func readKeys(data []byte) ([]*key, error) {
-	c, err := readContent(data)
-	return c.keys, err
-}
+var (
+	openSSH   = regexp.MustCompile(`^(sk-)?(ssh|ecdsa)-\S+ AAAA`)
+	brokenJWK = regexp.MustCompile(`\bkty\b`)
+	// oneWord matches a line that can be a secret, but neither a ruler nor a field of a certificate.
+	oneWord = regexp.MustCompile(`^[^\s:]*[[:alnum:]][^\s:]*$`)
+)
 
-// readContent reads a key file in any format: keys, certificates or secrets. Every key must
-// be usable.
-func readContent(data []byte) (content, error) {
-	c, err := readFormat(data)
-	if err != nil {
-		return content{}, err
-	}
-
-	// A file can give several secrets: each of its lines, and the text that a line encodes in base64. Any one of them
-	// would verify tokens, so none may be a placeholder such as ${SECRET}, or still be encrypted.
-	for _, k := range c.keys {
-		if err := keyfile.CheckSecret(string(k.secret())); err != nil {
-			return content{}, err
-		}
-	}
-	return c, nil
-}
-
-func readFormat(data []byte) (content, error) {
+// readKeys reads a file of token-keys: keys, certificates and JWKs. Every key must be usable. Only a JWK can give a
+// secret, because it states that it is one.
+func readKeys(data []byte) (content, error) {
 	found, err := keyfile.Find(data)
-	text := strings.TrimSpace(keyfile.Text(data))
+	text := keyfile.Trim(keyfile.Text(data))
 	switch {
 	case err != nil:
 		return content{}, err
+	case found.Found():
 	case text == "":
 		return content{}, errors.New("is empty")
-	case found.Found():
-	case text[0] != '{' || !printable([]byte(text)):
-		return readSecrets(data)
-	default:
+	case openSSH.MatchString(text):
+		return content{}, errors.New("contains an OpenSSH key; convert it to PEM with: ssh-keygen -e -m PKCS8 -f FILE")
+	case text[0] == '{' && json.Valid([]byte(text)):
 		found.JWKs = [][]byte{[]byte(text)} // The error says what is wrong with it.
+	case brokenJWK.MatchString(joinLines(linesOf(text))):
+		found.Rest = text
+	default:
+		return content{}, errNoMaterial
 	}
 	return readMaterial(found)
+}
+
+// readEither reads a file for a command, whose flag --key takes both kinds. A server must not use it.
+func readEither(data []byte) (content, error) {
+	c, err := readKeys(data)
+	if errors.Is(err, errNoMaterial) {
+		return readSecrets(data)
+	}
+	return c, err
 }
 
 // readMaterial reads public or private keys. A file can mix their formats, because a rotation appends
 // a new key to whatever the file has.
 func readMaterial(found keyfile.Material) (content, error) {
-	c := content{nonKey: secretAmongKeys(found.Rest)}
 	if brokenJWK.MatchString(found.Rest) {
-		c.unclear = errors.New("contains a JWK that is not valid JSON")
+		return content{}, errors.New("contains a JWK that is not valid JSON")
+	}
+	isSecret := func(l line) bool { return len(l.text) >= minSecretBytes && oneWord.MatchString(l.text) }
+	if slices.ContainsFunc(linesOf(found.Rest), isSecret) {
+		return content{}, errors.New("has a line beside its keys that is no key; " +
+			"move a shared secret to a file in token_secrets, and begin a comment with #")
 	}
 
+	var c content
 	if found.Blocks != nil {
 		var err error
 		c.keys, err = readBlocks(found.Blocks)
@@ -113,12 +106,6 @@ func readMaterial(found keyfile.Material) (content, error) {
 	return c, nil
 }
 
-var brokenJWK = regexp.MustCompile(`\bkty\b`)
-
-func printable(text []byte) bool {
-	return utf8.Valid(text) && !bytes.ContainsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.IsSpace(r) })
-}
-
 func readBlocks(blocks []*pem.Block) ([]*key, error) {
 	if len(blocks) > maxKeys {
 		return nil, fmt.Errorf("has more than %d keys", maxKeys)
@@ -138,7 +125,6 @@ func readBlocks(blocks []*pem.Block) ([]*key, error) {
 		if err != nil {
 			return nil, fmt.Errorf("PEM block %q: %w", block.Type, err)
 		}
-		k.text = base64.RawStdEncoding.AppendEncode(nil, block.Bytes)
 		keys = append(keys, k)
 	}
 

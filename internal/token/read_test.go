@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
-	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"math/big"
@@ -62,20 +61,15 @@ func TestKeyFilesOfEveryKind(t *testing.T) {
 		{"PKCS #8", block("PRIVATE KEY", der(x509.MarshalPKCS8PrivateKey(r))), "RS256", true},
 		{"RSA", block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(r)), "RS256", true},
 		{"EC", slices.Concat(block("EC PARAMETERS", []byte{1}), block("EC PRIVATE KEY", der(x509.MarshalECPrivateKey(ec)))), "ES384", true},
-		{"words", append(secret, '\n'), "HS256", false},
-		{"bytes", append([]byte{0}, secret...), "HS256", false},
-		{"base64", []byte(base64.StdEncoding.EncodeToString(secret)), "HS256,HS256", false},
-		{"base64url", []byte(base64.RawURLEncoding.EncodeToString(secret) + "\r\n"), "HS256,HS256", false},
-		{"hex", []byte(hex.EncodeToString(secret)), "HS256,HS256", false}, // hex digits are valid base64 as well
 		{"JWKS", jwks(t, map[string]pair{"1": pairs()["PS256"]}), "RS256", false},
 		{"JWK of one algorithm", []byte(`{"kty":"oct","alg":"HS512","k":"` + base64.RawURLEncoding.EncodeToString(secret) + `"}`), "HS512", false},
 		{"JWKS with a key that encrypts", []byte(`{"keys":[{"kty":"RSA","use":"enc"},{"kty":"EC","key_ops":["deriveBits"]},` +
 			`{"kty":"oct","k":"` + base64.RawURLEncoding.EncodeToString(secret) + `"}]}`), "HS256", false},
 	} {
-		keys, err := readKeys(c.file)
+		read, err := readKeys(c.file)
 		var methods []string
 		private := false
-		for _, k := range keys {
+		for _, k := range read.keys {
 			methods = append(methods, k.methods[0])
 			private = private || k.asymmetricPrivate()
 		}
@@ -96,14 +90,16 @@ func TestInvalidKeyFiles(t *testing.T) {
 	}
 	for _, c := range []struct{ file, want string }{
 		{" \n", "is empty"},
-		{"secret", "a secret of 6 bytes is too weak: at least 32 are needed"},
+		{oldSecret, "rename the option to token_secrets"},
+		{oldSecret + "\n" + string(pairs()["EdDSA"].public), "move a shared secret to a file in token_secrets"},
+		{"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI ada@laptop", "ssh-keygen"},
 		{string(block("RSA PUBLIC KEY", x509.MarshalPKCS1PublicKey(&weak.PublicKey))), "an RSA key of 1024 bits is too weak"},
 		{string(block("EC PRIVATE KEY", der(x509.MarshalECPrivateKey(odd)))), "curve P-224 is not supported"},
 		{"-----BEGIN PUBLIC KEY-----\nAAAA", "no complete block"},
 		{string(block("PUBLIC KEY", []byte("x"))), `PEM block "PUBLIC KEY": `},
 		{string(block("ENCRYPTED PRIVATE KEY", nil)), "neither a public key"},
 		{strings.Repeat(string(pairs()["EdDSA"].public), maxKeys+1), "more than 64 keys"},
-		{"{", "JWKS: "},
+		{`{"keys":[{"kty":"EC"`, "not valid JSON"},
 		{"{}", "unsupported key"},
 		{`{"keys":[]}`, "no key that verifies"},
 		{`{"keys":[` + strings.Repeat(`{},`, maxKeys) + `{}]}`, "has 65 keys"},
@@ -112,8 +108,8 @@ func TestInvalidKeyFiles(t *testing.T) {
 		{`{"kty":"OKP","crv":"X25519","x":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}`, "is not supported"},
 		{`{"kty":"oct","alg":"RS256","k":"` + strings.Repeat("A", 43) + `"}`, `algorithm "RS256" does not fit`},
 	} {
-		keys, err := readKeys([]byte(c.file))
-		if err == nil || !strings.Contains(err.Error(), c.want) || keys != nil {
+		read, err := readKeys([]byte(c.file))
+		if err == nil || !strings.Contains(err.Error(), c.want) || read.keys != nil {
 			t.Errorf("%.60q: %v, want %q", c.file, err, c.want)
 		}
 	}
@@ -127,7 +123,8 @@ func FuzzReadKeys(f *testing.F) {
 	f.Add([]byte(`{"keys":[{"kty":"RSA","n":"AQ","e":"AQ"}]}`))
 	f.Add([]byte("# two\r\n" + oldSecret + "\r\n" + longSecret))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		keys, err := readKeys(text)
+		read, err := readEither(text)
+		keys := read.keys
 		if (err == nil) != (len(keys) > 0) || len(keys) > maxKeys && keys[0].secret() == nil {
 			t.Errorf("%d keys, %v", len(keys), err)
 		}

@@ -108,7 +108,7 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 		next = newPolicy(c)
 	}
 
-	files, err := v.readAll(ctx, c.Keys)
+	files, err := v.readAll(c.sources())
 	if err != nil {
 		return nil, err
 	}
@@ -141,17 +141,17 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 }
 
 // readAll reads key files, and returns all errors. It changes nothing.
-func (v *Verifier) readAll(ctx context.Context, paths []string) (map[string]*file, error) {
+func (v *Verifier) readAll(sources []source) (map[source]*file, error) {
 	v.reading.Lock()
 	defer v.reading.Unlock()
 
-	files := map[string]*file{}
+	files := map[source]*file{}
 	var errs []error
-	for _, path := range paths {
+	for _, s := range sources {
 		var err error
-		files[path], err = readChanged(ctx, path, v.files[path])
+		files[s], err = s.read(v.files[s])
 		if err != nil {
-			errs = append(errs, fmt.Errorf("token-keys: %w", err))
+			errs = append(errs, fmt.Errorf("%s: %w", s.option, err))
 		}
 	}
 	return files, errors.Join(errs...)

@@ -24,24 +24,24 @@ func TestGrantsFollowAnotherConfiguration(t *testing.T) {
 		revoked, invalid bool
 	}{
 		"nothing":                 {change: func(*Config) {}},
-		"the other key removed":   {change: func(c *Config) { c.Keys = []string{first} }},
-		"its key removed":         {change: func(c *Config) { c.Keys = []string{second} }, revoked: true},
-		"all keys removed":        {change: func(c *Config) { c.Keys = nil }, revoked: true},
+		"the other key removed":   {change: func(c *Config) { c.Secrets = []string{first} }},
+		"its key removed":         {change: func(c *Config) { c.Secrets = []string{second} }, revoked: true},
+		"all keys removed":        {change: func(c *Config) { c.Secrets = nil }, revoked: true},
 		"its issuer and audience": {change: func(c *Config) { c.Issuer, c.Audience = "us", []string{"chat"} }},
 		"another issuer":          {change: func(c *Config) { c.Issuer = "them" }, revoked: true},
 		"another audience":        {change: func(c *Config) { c.Audience = []string{"mail"} }, revoked: true},
 		"an expiry required":      {change: func(c *Config) { c.RequireExpiry = true }, revoked: true},
 		"another user":            {change: func(c *Config) { c.UserClaim = "name" }, revoked: true},
-		"a missing file":          {change: func(c *Config) { c.Keys = []string{second, second + ".missing"} }, invalid: true},
+		"a missing file":          {change: func(c *Config) { c.Secrets = []string{second, second + ".missing"} }, invalid: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := Default()
-			cfg.Keys = []string{both}
+			cfg.Secrets = []string{both}
 			v, err := New(cfg, slog.New(slog.DiscardHandler), noop.Meter{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := v.readFiles(t.Context()); err != nil {
+			if err := v.readFiles(); err != nil {
 				t.Fatal(err)
 			}
 			v.publish()
@@ -70,7 +70,7 @@ func TestARemovedAndARestoredKeyAreBothAnnounced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := v.readFiles(t.Context()); err != nil {
+	if err := v.readFiles(); err != nil {
 		t.Fatal(err)
 	}
 	v.publish()

@@ -9,17 +9,17 @@ import (
 )
 
 // rotate reads a file, changes it, and reads it again. It returns the keys in use afterwards.
-func rotate(t *testing.T, before, after string) ([]*key, error) {
+func rotate(t *testing.T, option, before, after string) ([]*key, error) {
 	t.Helper()
 	path := write(t, []byte(before))
-	old, err := readVerifying(path, nil)
+	old, err := source{option, path}.read(nil)
 	if err != nil {
 		t.Fatalf("%q: %v", before, err)
 	}
 	if err := os.WriteFile(path, []byte(after), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	next, err := readVerifying(path, old)
+	next, err := source{option, path}.read(old)
 	if err != nil {
 		return old.keys, err
 	}
@@ -61,13 +61,13 @@ func TestAnAppendedPublicKeyLeavesTheOldOneValid(t *testing.T) {
 	for second, appended := range usualNew {
 		for _, between := range []string{"", "\n", "\r\n# since May\r\n"} {
 			for first, text := range usualOld {
-				keys, err := rotate(t, text, text+between+appended)
+				keys, err := rotate(t, keysOption, text, text+between+appended)
 				if err != nil || !verifies(t, keys, old) || !verifies(t, keys, added) {
 					t.Errorf("%s, %q, %s: %d keys, %v", first, between, second, len(keys), err)
 				}
 			}
 			for first, text := range unusualOld {
-				keys, err := rotate(t, text, text+between+appended)
+				keys, err := rotate(t, keysOption, text, text+between+appended)
 				if !verifies(t, keys, old) || verifies(t, keys, added) != (err == nil) {
 					t.Errorf("%s, %q, %s: %d keys, %v", first, between, second, len(keys), err)
 				}
@@ -81,7 +81,7 @@ func TestAPublicKeyCanBeWithdrawn(t *testing.T) {
 	forms, _ := formsOf(t, old)
 	for name, text := range forms {
 		for _, rest := range []string{"", "# " + strings.ReplaceAll(text, "\n", "\n# ") + "\n"} {
-			keys, err := rotate(t, text+"\n"+string(added.public), rest+string(added.public))
+			keys, err := rotate(t, keysOption, text+"\n"+string(added.public), rest+string(added.public))
 			if err != nil || verifies(t, keys, old) || !verifies(t, keys, added) {
 				t.Errorf("%s: %d keys, %v", name, len(keys), err)
 			}
@@ -94,66 +94,38 @@ func TestADamagedJWKBesidePEMIsRejected(t *testing.T) {
 	forms, _ := formsOf(t, old)
 	for _, damaged := range []string{strings.TrimSuffix(strings.TrimSpace(forms["JWKS"]), "}"), strings.ReplaceAll(forms["JWK"], `"`, "'")} {
 		for _, before := range []string{forms["JWKS"], string(added.public)} {
-			if _, err := rotate(t, before, damaged+"\n"+string(added.public)); err == nil {
+			if _, err := rotate(t, keysOption, before, damaged+"\n"+string(added.public)); err == nil {
 				t.Errorf("%s is accepted", damaged)
 			}
 		}
 	}
 }
 
-func TestAnEditedFileOfSecretsKeepsTheOldOne(t *testing.T) {
+func TestAnEditThatHidesASecretKeepsTheOldOne(t *testing.T) {
 	names := strings.NewReplacer("<A>", oldSecret, "<B>", newSecret)
-	for form, works := range map[string]bool{
-		"<A>\n<B> #new": true, "<A>\t# old\n<B>\t# new": true, "<A> // old\n<B> // new": true, "<B>\n\n<A>": true,
-		"JWT_SECRET=<A>\n<B>": true, "[\n  \"<A>\",\n  \"<B>\"\n]": false, "- <A>\n- <B>": true,
-
-		"old: <A>\nnew: <B>": false, "OLD=<A>\nNEW=<B>": false, "<A>\nnew: <B>": false, "<A>\nNEW=<B>": false, "<A>\nv2:<B>": false,
-		"1. <A>\n2. <B>": false, "<A> (old)\n<B> (new)": false, "<A>\n<B> since May": false, "<A>;<B>": false, "<A>;\n<B>;": false,
-		`<A>\n<B>`: false, "<A>|<B>": false, `{"old": "<A>", "new": "<B>"}`: false, "<A>short": false, "<A>#old\n<B>#new": false,
+	for _, form := range []string{
+		"old: <A>\nnew: <B>", "OLD=<A>\nNEW=<B>", "<A>\nNEW=<B>", "1. <A>\n2. <B>", "<A> (old)\n<B> (new)", "- <A>\n- <B>",
+		"<A>,<B>", "<A> <B>", `<A>\n<B>`, `{"old": "<A>", "new": "<B>"}`, "<A>#old\n<B>#new",
 	} {
-		for _, how := range []string{"plain", "CRLF", "BOM", "UTF-16LE", "pasted"} {
-			keys, err := rotate(t, oldSecret+"\n", savings[how](names.Replace(form)))
-			if !accepts(keys, oldSecret) || accepts(keys, newSecret) != works || (err == nil) != works {
-				t.Errorf("%q, %s: %v", form, how, err)
-			}
-			if err != nil && (strings.Contains(err.Error(), oldSecret) || strings.Contains(err.Error(), newSecret)) {
-				t.Errorf("the error shows a secret: %v", err)
-			}
+		keys, err := rotate(t, secretsOption, oldSecret+"\n", names.Replace(form))
+		if err == nil || !accepts(keys, oldSecret) || accepts(keys, newSecret) {
+			t.Errorf("%q: got %v, want an error and only the old secret", form, err)
 		}
-	}
-}
-
-func TestASecretCanBeReplaced(t *testing.T) {
-	const django = "django-insecure-k=8#x!w0v$3(t^qz&7m_u2e+h5j@r9c4b)n6y%f1s*d-l"
-	for text, secret := range map[string]string{
-		newSecret + " # replaces " + oldSecret: newSecret,
-		"// " + oldSecret + "\n" + newSecret:   newSecret,
-		`"v2:` + hexSecret + `"`:               "v2:" + hexSecret,
-		"APP_KEY=base64:" + b64(newSecret):     newSecret,
-		django:                                 django,
-		longSecret:                             longSecret,
-	} {
-		if keys, err := rotate(t, oldSecret+"\n", text); err != nil || accepts(keys, oldSecret) || !accepts(keys, secret) {
-			t.Errorf("%q: %v", text, err)
-		}
-	}
-}
-
-// A new process has no previous keys to keep, so it can only report the line.
-func TestALabelledSecretIsReportedAtTheStart(t *testing.T) {
-	c, err := readContent([]byte("# keys\nold: " + oldSecret + "\n"))
-	if err != nil || c.warning() == nil || !strings.Contains(c.warning().Error(), "line 2") {
-		t.Errorf("%v, %v", c.warning(), err)
 	}
 }
 
 func TestTheLastKeyOfAFileCanBeWithdrawn(t *testing.T) {
 	forms, _ := formsOf(t, pairs()["ES256"])
 	forms["secret"], forms["two secrets"] = oldSecret, oldSecret+"\n"+hexSecret
+	forms["secret of Django"], forms["secret with #"] = djangoSecret, "#"+djangoSecret
 	for name, text := range forms {
 		for _, mark := range []string{"#", "# ", "##", "// ", "; "} {
 			path := write(t, []byte(text))
-			f, err := readVerifying(path, nil)
+			s := source{keysOption, path}
+			if strings.Contains(name, "secret") {
+				s.option = secretsOption
+			}
+			f, err := s.read(nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -162,15 +134,15 @@ func TestTheLastKeyOfAFileCanBeWithdrawn(t *testing.T) {
 				if err := os.WriteFile(path, []byte(next), 0o600); err != nil {
 					t.Fatal(err)
 				}
-				f, err = readVerifying(path, f)
-				if restored := next == text; err != nil || (len(f.keys) > 0) != restored || (f.warning() == nil) != restored {
+				f, err = s.read(f)
+				if restored := next == text; err != nil || (len(f.keys) > 0) != restored {
 					t.Fatalf("%s, %q: %v", name, next, err)
 				}
 			}
 		}
 	}
 	// Comments without a previous key can be the beginning of a file that is being written.
-	if keys, err := rotate(t, oldSecret, "# The secrets of the production system, one per line\n"); err == nil || !accepts(keys, oldSecret) {
+	if keys, err := rotate(t, secretsOption, oldSecret, "# The secrets of the production system, one per line\n"); err == nil || !accepts(keys, oldSecret) {
 		t.Errorf("a heading has replaced the key: %v", err)
 	}
 }

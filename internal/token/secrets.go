@@ -1,11 +1,9 @@
 package token
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -13,20 +11,34 @@ import (
 	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
-// maxJoinedLines is the number of lines up to which a file may combine a secret that has
-// line breaks with other secrets.
-const maxJoinedLines = 12
+// otherBytes ends each error about a file of secrets.
+const otherBytes = `Give any other bytes to token_keys as the JWK {"kty": "oct", "k": "BYTES_IN_BASE64URL"}`
 
 var (
 	commentLine = regexp.MustCompile(`^(#|// |; )`)
-	endComment  = regexp.MustCompile(`\s(#|// ).*`)
-	// labelled captures a word as random generators print it, among other text.
-	labelled = regexp.MustCompile(`(?:^|[\s,;:="'(\[])([\w+/-]{32,}=*)(?:$|[\s,;"')\]])`)
-	// plainLabel matches such a word with a label but without a space, as in OLD=SECRET.
-	plainLabel = regexp.MustCompile(`^(["']?[\w.-]+["']?[:=])?[\["']*[\w+/-]{32,}=*[\]"',;]*$`)
-	// remark matches a comment, but no password that begins with #.
-	remark = regexp.MustCompile(`^(#+|//)( |$)`)
+	endComment  = regexp.MustCompile(`\s+(#|// ).*`)
+
+	// loneSecret matches a file that is one word with symbols. One of 50 keys of Django begins with #, whereas a
+	// key of skein keys that somebody has commented out has no symbol, and must not become valid again.
+	loneSecret = regexp.MustCompile(`^#\S*[^\w\s#+/=-]\S*$`)
 )
+
+// otherThings has the beginnings which show that a line is no secret.
+var otherThings = []struct { //nolint:gochecknoglobals // a constant table
+	beginning *regexp.Regexp
+	cause     string
+}{
+	{regexp.MustCompile(`^(\$\{|\{\{|\$\()`), "begins like a placeholder that was not filled in; write the secret itself"},
+	{regexp.MustCompile(`^<`), "begins with <, like a web page or a placeholder; write the secret itself"},
+	{regexp.MustCompile(`^\{`), "begins with {, like JSON; list a file with a JWK in token_keys"},
+	{regexp.MustCompile(`^-----BEGIN`), "begins a PEM block; list a file with a public key in token_keys"},
+	{regexp.MustCompile("^[\"'`“”„‘’]"), "begins with a quote; remove the quotes"},
+	{
+		// The padding of base64 has no value after it, and Django's keys, which can contain =, have no capitals.
+		regexp.MustCompile(`^(export +)?([A-Z][A-Z0-9_]*|[\w.]*(?i:secret|key)\w*) *= *[^=\s]|^[A-Z0-9]+_[A-Z0-9_]+=$`),
+		"begins with NAME=, like a variable; keep only the value",
+	},
+}
 
 // line is a line of a key file that is neither empty nor a comment.
 type line struct {
@@ -34,154 +46,15 @@ type line struct {
 	text   string
 }
 
-// readSecrets reads a file without public keys. Each of its lines is a secret. Since a
-// secret can also have line breaks, the whole file is one, too, and so are the texts before
-// and after each line break.
-func readSecrets(data []byte) (content, error) {
-	keys, err := readSecret(data)
-	if err != nil {
-		return content{}, err
-	}
-
-	whole := content{keys: keys, secrets: [][]byte{keys[0].secret()}}
-	text := keyfile.Text(data)
-	isBinary := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }
-	if !utf8.ValidString(text) || strings.ContainsFunc(text, isBinary) {
-		return whole, nil
-	}
-
-	lines := linesOf(text)
-	switch {
-	case len(lines) == 0 && remark.MatchString(strings.TrimSpace(text)):
-		return content{}, errors.New("has only comments")
-	case len(lines) > maxKeys && wrapped(lines[0]):
-		return whole, nil
-	case len(lines) > maxKeys:
-		return content{}, fmt.Errorf("has more than %d secrets", maxKeys)
-	}
-
-	var c content
-	for i, l := range lines {
-		found := secretsOf(l.text)
-		for _, secret := range found {
-			c.add(readPart(secret))
-			c.secrets = append(c.secrets, []byte(keyfile.Value([]byte(secret))))
-		}
-
-		beginsText := i == 0 || !wrapped(lines[i-1])
-		switch {
-		case len(found) > 0:
-			c.add(readPart(l.text))
-		case len(lines) > 1 && c.nonKey == nil && beginsText:
-			c.nonKey = fmt.Errorf("line %d is not a secret by itself: a secret has at least %d bytes, and a comment begins with #", l.number, minSecretBytes)
-		}
-	}
-
-	c.unclear = c.unusedSecret(lines)
-	if len(c.secrets) < len(lines) || len(lines) == 0 { // probably one secret, which must be the key for signing
-		whole.add(c.keys)
-		c.keys = whole.keys
-		if len(c.secrets) == 0 {
-			c.secrets = whole.secrets
-		}
-	}
-	c.add(whole.keys)
-
-	if len(lines) <= maxJoinedLines {
-		for i := 1; i < len(lines); i++ {
-			c.add(readJoined(lines[:i]))
-			c.add(readJoined(lines[i:]))
-		}
-	}
-	return c, nil
-}
-
-// unusedSecret returns an error if a line has a secret that is no key, as in "old: SECRET". Guessing is not
-// safe, because the text after a label can also be public, such as the id of a key.
-func (c *content) unusedSecret(lines []line) error {
-	for _, l := range lines {
-		text := strings.TrimPrefix(keyfile.Value([]byte(l.text)), "base64:")
-		literal := strings.HasPrefix(l.text, `"`) && strings.Count(l.text, `"`) == 2 && strings.HasSuffix(l.text, `"`)
-		oneWord := c.has([]byte(text)) && !strings.ContainsAny(text, " \t") && !plainLabel.MatchString(text)
-		if literal || oneWord {
-			continue // It is one password, whatever its characters are.
-		}
-
-		for _, match := range labelled.FindAllStringSubmatch(endComment.ReplaceAllString(text, ""), maxKeys) {
-			if !c.has([]byte(match[1])) && match[1] != text && !notSecret(match[1]) {
-				return fmt.Errorf("line %d has other text beside a secret, so that this secret is no key; remove the text, or make it a comment with #. "+
-					`If the whole line is the secret, put it in "quotes"`, l.number)
-			}
-		}
-	}
-	return nil
-}
-
 func linesOf(text string) []line {
 	var lines []line
 	for i, l := range strings.Split(text, "\n") {
-		l = strings.TrimFunc(l, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) })
+		l = keyfile.Trim(l)
 		if l != "" && !commentLine.MatchString(l) {
 			lines = append(lines, line{i + 1, l})
 		}
 	}
 	return lines
-}
-
-// wrapped reports whether a line has the width at which xxd, openssl or base64 continue on
-// the next one.
-func wrapped(l line) bool { return slices.Contains([]int{60, 64, 76}, len(l.text)) }
-
-// secretsOf returns the secrets in one line. It accepts the marks of a list, and a comment at
-// the end.
-func secretsOf(text string) []string {
-	bare := endComment.ReplaceAllString(strings.TrimPrefix(keyfile.Value([]byte(text)), "- "), "")
-	words := strings.FieldsFunc(bare, func(r rune) bool { return unicode.IsSpace(r) || r == ',' })
-	if len(words) > 1 {
-		for i := range words {
-			words[i] = strings.Trim(words[i], `[]"'`)
-		}
-	}
-
-	switch {
-	case len(words) > 0 && len(words) <= maxKeys && !slices.ContainsFunc(words, notSecret):
-		return words
-	case notSecret(text):
-		return nil
-	}
-	return []string{text}
-}
-
-// notSecret reports whether a part of a file is too short for a secret, or can be guessed:
-// a rule, a heading, an address or a public key.
-func notSecret(text string) bool {
-	value := keyfile.Value([]byte(text))
-	rule := !strings.ContainsFunc(value, unicode.IsLetter) && !strings.ContainsFunc(value, unicode.IsDigit)
-	heading := strings.Contains(value, " ") && strings.HasSuffix(value, ":")
-	address := strings.Contains(value, "://")
-	if len(value) < minSecretBytes || rule || heading || address {
-		return true
-	}
-
-	found, err := keyfile.Find([]byte(text))
-	return err != nil || found.Found()
-}
-
-// readPart returns the keys of a part of a file; none if it is too short.
-func readPart(text string) []*key {
-	keys, err := readSecret([]byte(text))
-	if err != nil {
-		return nil
-	}
-	return keys
-}
-
-// readJoined returns the keys of a secret that consists of several lines.
-func readJoined(lines []line) []*key {
-	if text := joinLines(lines); !notSecret(text) {
-		return readPart(text)
-	}
-	return nil
 }
 
 func joinLines(lines []line) string {
@@ -192,42 +65,78 @@ func joinLines(lines []line) string {
 	return strings.Join(texts, "\n")
 }
 
-// readSecret reads one secret. Backends differ in the bytes that they sign with: the value
-// in the file or the whole file, as text or decoded from base64. Therefore all of these
-// are keys; they are equally hard to guess. The first key is the one for signing.
-func readSecret(data []byte) ([]*key, error) {
-	if printable(data) {
-		data = bytes.TrimSpace(data)
+// readSecrets reads a file of token-secrets, in which each line is a shared secret.
+func readSecrets(data []byte) (content, error) {
+	// A key in base64 or in a list of JWKs has none of the usual beginnings, and would let everybody sign.
+	if found, _ := keyfile.Find(data); found.Found() {
+		return content{}, errors.New("contains a key as PEM, DER or JWK instead of a secret; list the file in token_keys")
 	}
 
-	forms := [][]byte{data}
-	if value := []byte(keyfile.Value(data)); printable(value) && !bytes.Equal(value, data) {
-		forms = [][]byte{value, data}
-	}
-	// Laravel marks its keys with the prefix.
-	if decoded, _ := keyfile.Base64(strings.TrimPrefix(string(forms[0]), "base64:")); len(decoded) >= minSecretBytes {
-		forms = append(forms, decoded)
+	lines, err := secretLines(keyfile.Text(data))
+	if err != nil {
+		return content{}, fmt.Errorf("%w. %s", err, otherBytes)
 	}
 
-	var keys []*key
-	for _, secret := range forms {
-		k, err := newKey(bytes.Clone(secret))
+	var c content
+	for _, l := range lines {
+		secret, err := secretOf(l.text)
 		if err != nil {
-			return nil, err
+			return content{}, fmt.Errorf("line %d %w. %s", l.number, err, otherBytes)
 		}
-		keys = append(keys, k)
+		c.secrets = append(c.secrets, secret)
+		c.addSecret(secret)
+		c.addSecret(l.text) // What looks like a comment can be a part of a passphrase.
 	}
-	return keys, nil
+
+	c.addSecret(joinLines(lines)) // openssl breaks a long secret into lines.
+	return c, nil
 }
 
-// secretAmongKeys returns an error if the text around public keys looks like a secret. Such a
-// line is never used, because it can also be a public fingerprint.
-func secretAmongKeys(rest string) error {
-	for _, l := range linesOf(rest) {
-		value := keyfile.Value([]byte(l.text))
-		if !strings.ContainsAny(value, " \t:") && !notSecret(value) {
-			return errors.New("has a line that looks like a secret beside public keys; move a secret to a file of its own, and begin a comment with #")
+// secretLines returns the lines of a file that must be secrets.
+func secretLines(text string) ([]line, error) {
+	lines, whole := linesOf(text), keyfile.Trim(text)
+	isBinary := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }
+	switch {
+	case whole == "":
+		return nil, errors.New("is empty; write one secret in each line")
+	case !utf8.ValidString(text) || strings.ContainsFunc(text, isBinary):
+		return nil, errors.New("is not text; save it as UTF-8")
+	case loneSecret.MatchString(whole):
+		return []line{{1, whole}}, nil
+	case len(lines) == 0:
+		return nil, errors.New("has only comments; write one secret in each line, without # before it")
+	case len(lines) > maxKeys:
+		return nil, fmt.Errorf("has more than %d secrets; remove the old ones", maxKeys)
+	}
+	return lines, nil
+}
+
+// secretOf returns the secret in a line. Its error contains no part of the line.
+func secretOf(text string) (string, error) {
+	if bare := endComment.ReplaceAllString(text, ""); len(bare) >= minSecretBytes {
+		text = bare
+	}
+
+	for _, other := range otherThings {
+		if other.beginning.MatchString(text) {
+			return "", errors.New(other.cause)
 		}
 	}
-	return nil
+	if len(text) < minSecretBytes {
+		return "", fmt.Errorf("has %d bytes, but a secret needs at least %d in one line; create one with skein keys token",
+			len(text), minSecretBytes)
+	}
+	return text, nil
+}
+
+// addSecret adds the keys of a secret. Backends sign with its text, or with the bytes that it encodes in base64. Both
+// are equally hard to guess, so both are keys.
+func (c *content) addSecret(text string) {
+	decoded, _ := keyfile.Base64(strings.TrimPrefix(text, "base64:")) // Laravel marks its keys with the prefix.
+	for _, secret := range [][]byte{[]byte(text), decoded} {
+		k, tooShort := newKey(secret)
+		if tooShort == nil && !c.has(k) {
+			c.keys = append(c.keys, k)
+		}
+	}
 }

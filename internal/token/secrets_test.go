@@ -1,12 +1,18 @@
 package token
 
 import (
+	"encoding/base32"
 	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 
@@ -18,7 +24,8 @@ const (
 	oldSecret = "Zk3-w9Qx_c1VtB7uLr0aHn5YpE2sJd8mGo4iTf6XyCA"
 	newSecret = "q8Rb2Nv-Wm5Kc0Ze7Ty_Lh3Ud9Ps1Ax6Jg4Fo8IiMwE"
 	hexSecret = "9f2c41d07be8a3565c0e1f7d24ab98e3706d5b1ac4f28e9d03b7a6c1e5f4d820"
-	binSecret = "\x00\xfe\n binary, with a line break \n\x81\x92 and more bytes than needed\xff"
+
+	djangoSecret = "n3$k(7!x_q@w^e&r*t-y=u+i#o0p%a9s8d7f6g5h4j3k2l1z)c"
 )
 
 // longSecret is what openssl rand -base64 64 prints.
@@ -34,80 +41,165 @@ func accepts(keys []*key, secret string) bool {
 	return v.outcome == accepted
 }
 
-func TestEachSecretOfAFileIsAKey(t *testing.T) {
+// textSavings are the names of the savings that keep the lines of a file.
+var textSavings = []string{"plain", "CRLF", "BOM", "UTF-16LE", "UTF-16BE", "pasted"}
+
+func TestEachLineIsASecret(t *testing.T) {
 	for name, form := range map[string]string{
 		"lines":            "A\nB",
 		"blank lines":      "\n\nA\n \n\t\nB\n\n",
 		"indented":         "  A \n\tB\t",
 		"CR":               "A\rB",
 		"comments":         "# until March\nA\n// since February\n; by ada\nB\n#" + hexSecret,
-		"comments at ends": "A # until March\nB  # new",
-		"tight comments":   "A\t# old\nB #new",
-		"quotes":           "\"A\"\n'B' # new",
+		"comments at ends": "A # until March\nB\t#new",
 		"two files":        "\ufeffA\r\n\ufeffB\r\n",
-		"list":             "- A\n- B",
-		"commas":           "A,B",
-		"spaces":           "A B",
-		"array":            `["A", "B"]`,
 	} {
-		for _, how := range []string{"plain", "CRLF", "BOM", "UTF-16LE", "UTF-16BE", "pasted"} {
-			c, err := readContent([]byte(savings[how](strings.NewReplacer("A", oldSecret, "B", newSecret).Replace(form))))
-			if !accepts(c.keys, oldSecret) || !accepts(c.keys, newSecret) || accepts(c.keys, hexSecret) || len(c.secrets) != 2 || c.nonKey != nil {
-				t.Errorf("%s, %s: %d secrets, %v, %v", name, how, len(c.secrets), c.nonKey, err)
-			} else if string(c.keys[0].secret()) != oldSecret {
+		text := strings.NewReplacer("A", oldSecret, "B", newSecret).Replace(form)
+		for _, how := range textSavings {
+			c, err := readSecrets([]byte(savings[how](text)))
+			if want := []string{oldSecret, newSecret}; !slices.Equal(c.secrets, want) {
+				t.Fatalf("%s, %s: got %q, %v, want %q", name, how, c.secrets, err, want)
+			}
+			if !accepts(c.keys, oldSecret) || !accepts(c.keys, newSecret) || accepts(c.keys, "#"+hexSecret) {
+				t.Errorf("%s, %s: want that exactly the two secrets verify", name, how)
+			}
+			if string(c.keys[0].secret()) != oldSecret {
 				t.Errorf("%s, %s: the first secret does not sign", name, how)
 			}
 		}
 	}
 }
 
-func TestSecretsWithLineBreaksKeepWorking(t *testing.T) {
-	decoded, _ := base64.StdEncoding.DecodeString(longSecret)
-	const poem = "three short\nlines that are long\nenough together"
-	for _, c := range []struct {
-		file  string
-		works []string // the first one signs
-	}{
-		{longSecret + "\n", []string{longSecret, string(decoded)}},
-		{longSecret + "\n" + newSecret + "\n", []string{longSecret + "\n" + newSecret, longSecret, string(decoded), newSecret}},
-		{oldSecret + "\n" + longSecret + "\n", []string{oldSecret + "\n" + longSecret, oldSecret, longSecret, string(decoded)}},
-		{oldSecret + "\n" + newSecret + "\n", []string{oldSecret, oldSecret + "\n" + newSecret}},
-		{hexSecret + "\na passphrase of more than 32 bytes\n", []string{hexSecret, "a passphrase of more than 32 bytes"}},
-		{poem, []string{poem}},
-		{poem + "\n" + newSecret, []string{poem + "\n" + newSecret, poem, newSecret}},
-		{binSecret, []string{binSecret}},
+func TestASecretWorksAsItIs(t *testing.T) {
+	for _, secret := range []string{
+		djangoSecret, "django-insecure-" + djangoSecret, "#" + djangoSecret, "ab_3=" + djangoSecret, "$" + djangoSecret,
+		strings.Repeat("x", 32), hexSecret, strings.ToUpper(hexSecret), "[" + hexSecret + "]", "MIIB" + hexSecret,
+		"Q7ZM2XW9LP4VT8BN3HDRF6JC5YS1GU0NE7AW2TK4E5A=", "Q7ZM2XW5LP4VT3BN3HDRF6JC5YS2GU6NE7AW2TK4E5AAQ7ZM2XWA====",
+		"a7KeyXw9Lp4Vt8Bn3HdRf6Jc5Ys1Gu0Ne7Aw2Tk4e5A=", "secret #1 is a passphrase with a number sign",
+		"a passphrase of more than 32 bytes #1", "der Schlüssel, den niemand außer uns kennt",
 	} {
-		keys, err := readKeys([]byte(c.file))
-		if err != nil || string(keys[0].secret()) != c.works[0] {
-			t.Fatalf("%q: another key signs, %v", c.file, err)
-		}
-		for _, secret := range c.works {
-			if !accepts(keys, secret) {
-				t.Errorf("%q: %q is no key", c.file, secret)
+		for _, how := range textSavings {
+			if c, err := readSecrets([]byte(savings[how](secret))); !accepts(c.keys, secret) {
+				t.Errorf("%q, %s: does not verify: %v", secret, how, err)
 			}
 		}
 	}
 }
 
-func TestGuessableLinesAreNoKeys(t *testing.T) {
-	for _, text := range []string{
-		strings.Repeat("=", 40), "The secrets of the production system:", "issuer https://auth.example.com/realms/production", "short",
-	} {
-		c, err := readContent([]byte(text + "\n" + oldSecret + "\n"))
-		if accepts(c.keys, text) || !accepts(c.keys, oldSecret) || c.nonKey == nil {
-			t.Errorf("%q: %v, %v", text, c.nonKey, err)
+func TestGeneratedSecretsOpen(t *testing.T) {
+	random := rand.NewChaCha8([32]byte{})
+	for i := range 1000 {
+		data := make([]byte, 32+i%33)
+		random.Read(data)
+		for _, encode := range []func([]byte) string{
+			base64.RawURLEncoding.EncodeToString, base64.URLEncoding.EncodeToString, base64.StdEncoding.EncodeToString,
+			base32.StdEncoding.EncodeToString, hex.EncodeToString,
+		} {
+			if c, err := readSecrets([]byte(encode(data) + "\n")); !slices.Equal(c.secrets, []string{encode(data)}) {
+				t.Errorf("%s: got %q, %v", encode(data), c.secrets, err)
+			}
 		}
-	}
-	c, err := readContent(slices.Concat([]byte(hexSecret+"\n"), pairs()["ES256"].public))
-	if len(c.keys) != 1 || c.nonKey == nil {
-		t.Errorf("a fingerprint before a public key: %d keys, %v, %v", len(c.keys), c.nonKey, err)
-	}
-	if _, err := readKeys([]byte("# The secrets of the production system, one per line\n")); err == nil {
-		t.Error("a comment is a secret")
 	}
 }
 
-func TestChangesOfAKeyFile(t *testing.T) {
+func TestBackendsMaySignWithTheBytesOfBase64(t *testing.T) {
+	wrapped := b64(hexSecret[:48]) + "\n" + b64(oldSecret+"12345") // as from openssl rand -base64 96
+	for _, c := range []struct{ file, secret string }{
+		{b64(oldSecret), oldSecret},
+		{"base64:" + b64(oldSecret), oldSecret},
+		{wrapped + "\n", wrapped},
+		{wrapped + "\n", hexSecret[:48] + oldSecret + "12345"},
+	} {
+		if read, err := readSecrets([]byte(c.file)); !accepts(read.keys, c.secret) {
+			t.Errorf("%q: %q does not verify: %v", c.file, c.secret, err)
+		}
+	}
+}
+
+func TestARefusedLineNamesItsCauseAndNotItsText(t *testing.T) {
+	for text, cause := range map[string]string{
+		oldSecret[:31]:                             "has 31 bytes",
+		"${" + oldSecret + "}":                     "begins like a placeholder",
+		"${SHORT}":                                 "begins like a placeholder",
+		"{{ " + oldSecret + " }}":                  "begins like a placeholder",
+		"$(echo " + oldSecret + ")":                "begins like a placeholder",
+		"<html>" + oldSecret:                       "begins with <",
+		`{"error": "` + oldSecret + `"}`:           "begins with {",
+		"-----BEGIN PUBLIC KEY-----\n" + oldSecret: "begins a PEM block",
+		`"` + oldSecret + `"`:                      "begins with a quote",
+		"'" + oldSecret + "'":                      "begins with a quote",
+		"“" + oldSecret + "”":                      "begins with a quote",
+		"JWT=" + oldSecret:                         "begins with NAME=",
+		"export JWT_SECRET=" + oldSecret:           "begins with NAME=",
+		"SECRET_KEY = '" + oldSecret + "'":         "begins with NAME=",
+		"jwt_secret=" + oldSecret:                  "begins with NAME=",
+		"REALTIME_PRODUCTION_SIGNING_SECRET=":      "begins with NAME=",
+	} {
+		for _, how := range textSavings {
+			_, err := readSecrets([]byte(savings[how]("# ours\n" + newSecret + "\n" + text)))
+			got := fmt.Sprint(err)
+			if !strings.Contains(got, "line 3 "+cause) || !strings.Contains(got, `"oct"`) {
+				t.Errorf("%q, %s: got %s, want %q and the JWK", text, how, got, cause)
+			}
+			if strings.Contains(got, oldSecret[:8]) || strings.Contains(got, newSecret[:8]) {
+				t.Errorf("the error shows a secret: %s", got)
+			}
+		}
+	}
+}
+
+func TestFilesWithoutSecrets(t *testing.T) {
+	public := pairs()["ES256"]
+	set := string(jwks(t, map[string]pair{"1": public}))
+	for text, cause := range map[string]string{
+		"\ufeff \r\n":                             "is empty",
+		"# The secrets of the production system":  "has only comments",
+		"#" + oldSecret:                           "has only comments",
+		longSecret:                                "line 2 has 24 bytes",
+		"\x00\xfe" + oldSecret:                    "is not text",
+		strings.Repeat(oldSecret+"\n", maxKeys+1): "more than 64 secrets",
+		string(public.public):                     "list the file in token_keys",
+		b64(derOf(public)):                        "list the file in token_keys",
+		set[len(`{"keys":`) : len(set)-1]:         "list the file in token_keys",
+	} {
+		if _, err := readSecrets([]byte(text)); err == nil || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%.60q: got %v, want %q", text, err, cause)
+		}
+	}
+}
+
+func TestAFileInBothOptionsHasSecrets(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		public, path := pairs()["ES256"], write(t, []byte(oldSecret))
+		v := start(t, config(func(c *Config) {
+			c.Keys = []string{path, write(t, public.public)}
+			c.Secrets = []string{path}
+		}), nil)
+		expect(t, verify(v, signedWith(oldSecret)), nil)
+		expect(t, verify(v, public.sign(t, "", nil)), nil)
+	})
+}
+
+func TestAFileOfPublicKeysNeverBecomesASecret(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		public := pairs()["ES256"]
+		cfg := config(func(c *Config) { c.Keys = []string{write(t, public.public)} })
+		v := start(t, cfg, nil)
+		synctest.Wait()
+		if err := os.WriteFile(cfg.Keys[0], []byte(newSecret), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		v.ReadFiles(t.Context())
+		if _, err := v.Prepare(t.Context(), cfg); !errors.Is(err, errNoMaterial) || len(v.FileProblems()) != 1 {
+			t.Errorf("got %v and %+v, want an error and one problem", err, v.FileProblems())
+		}
+		expect(t, verify(v, public.sign(t, "", nil)), nil)
+		expect(t, verify(v, signedWith(newSecret)), grant.ErrInvalid)
+	})
+}
+
+func TestChangesOfAFileOfSecrets(t *testing.T) {
 	public := string(pairs()["ES256"].public)
 	for name, c := range map[string]struct {
 		before, after  string
@@ -121,23 +213,22 @@ func TestChangesOfAKeyFile(t *testing.T) {
 		"same size":        {oldSecret, newSecret, []string{newSecret}, []string{oldSecret}, ""},
 		"extended":         {oldSecret, oldSecret + "-2", []string{oldSecret}, []string{oldSecret + "-2"}, "text of a previous key"},
 		"no final newline": {oldSecret, oldSecret + newSecret + "\n", []string{oldSecret}, []string{newSecret}, "put a line break"},
-		"after binary":     {binSecret, binSecret + "\n" + newSecret + "\n", []string{binSecret}, []string{newSecret}, "separate files"},
-		"PEM appended":     {oldSecret + "\n", oldSecret + "\n" + public, []string{oldSecret}, nil, "beside public keys"},
-		"after PEM":        {public, public + newSecret + "\n", nil, []string{newSecret}, "beside public keys"},
+		"PEM appended":     {oldSecret + "\n", oldSecret + "\n" + public, []string{oldSecret}, nil, "token_keys"},
+		"placeholder":      {oldSecret, "${" + newSecret + "}", []string{oldSecret}, []string{"${" + newSecret + "}"}, "placeholder"},
 		"empty":            {oldSecret, "", []string{oldSecret}, nil, "is empty"},
-		"cut off":          {oldSecret + "\n", oldSecret[:36], []string{oldSecret}, []string{oldSecret[:36]}, "ends in the middle"},
-		"half appended":    {oldSecret + "\n", oldSecret + "\n" + newSecret[:9], []string{oldSecret}, nil, "line 2 is not a secret"},
+		"cut off":          {oldSecret + "\n", oldSecret[:36], []string{oldSecret}, []string{oldSecret[:36]}, "only the beginning"},
+		"half appended":    {oldSecret + "\n", oldSecret + "\n" + newSecret[:9], []string{oldSecret}, nil, "line 2 has 9 bytes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
 				path := write(t, []byte(c.before))
-				v := start(t, config(func(c *Config) { c.Keys = []string{path} }), nil)
+				v := start(t, config(func(c *Config) { c.Secrets = []string{path} }), nil)
 				synctest.Wait()
 				change := func(text string) []FileProblem {
 					if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 						t.Fatal(err)
 					}
-					v.ReadFiles(t.Context())
+					time.Sleep(2 * time.Second) // virtual time
 					return v.FileProblems()
 				}
 				problems := change(c.after)

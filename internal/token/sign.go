@@ -22,6 +22,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/skein-mesh/skein/internal/conf"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/grant"
 )
 
@@ -34,13 +35,13 @@ type Signer struct {
 // NewSigner returns a signer with the key in a key file: a private key or a secret. If
 // algorithm is empty, the first one that fits the key is used.
 func NewSigner(file []byte, algorithm string) (*Signer, error) {
-	keys, err := readKeys(file)
+	c, err := readEither(file)
 	if err != nil {
 		return nil, err
 	}
 
 	private := false
-	for _, k := range keys {
+	for _, k := range c.keys {
 		private = private || k.private != nil
 		otherAlgorithm := algorithm != "" && !k.verifies(algorithm)
 		if k.private == nil || otherAlgorithm {
@@ -57,7 +58,7 @@ func NewSigner(file []byte, algorithm string) (*Signer, error) {
 	if !private {
 		return nil, errors.New("contains a public key; signing needs a private key or a secret")
 	}
-	return nil, fmt.Errorf("no key signs with %q: it signs with %s", algorithm, strings.Join(keys[0].methods, ", "))
+	return nil, fmt.Errorf("no key signs with %q: it signs with %s", algorithm, strings.Join(c.keys[0].methods, ", "))
 }
 
 // Algorithm returns the name of the signer's algorithm, such as "ES256".
@@ -162,7 +163,7 @@ func segment(name, text string) (json.RawMessage, error) {
 }
 
 // Check reads the keys of c and checks one token, like an edge with the same
-// configuration. Here, key files may contain private keys.
+// configuration. Here, each file may contain public keys, private keys or secrets.
 func Check(ctx context.Context, c Config, token string) (*grant.Grant, error) {
 	v, err := New(c, slog.New(slog.DiscardHandler), noop.Meter{})
 	if err != nil {
@@ -170,12 +171,16 @@ func Check(ctx context.Context, c Config, token string) (*grant.Grant, error) {
 	}
 
 	var keys []*key
-	for _, path := range c.Keys {
-		f, err := readFile(path, nil)
+	for _, s := range c.sources() {
+		data, err := keyfile.Read(s.path)
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, f.keys...)
+		found, err := readEither(data)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", s.path, err)
+		}
+		keys = append(keys, found.keys...)
 	}
 	if c.JWKS != "" {
 		if err := v.fetch(ctx); err != nil {

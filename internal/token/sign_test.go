@@ -73,12 +73,12 @@ func TestEveryProblemOfAConfigIsReported(t *testing.T) {
 	if err := Default().Validate(); err != nil {
 		t.Error(err)
 	}
-	c := Config{Keys: []string{""}, JWKS: "ftp://x", Audience: []string{""}, Leeway: -1}
+	c := Config{Secrets: []string{""}, JWKS: "ftp://x", Audience: []string{""}, Leeway: -1}
 	err := c.Validate()
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, name := range []string{"token-keys", "token-jwks", "token-jwks-refresh", "token-audience", "token-leeway", "token-max-bytes"} {
+	for _, name := range []string{"token-secrets", "token-jwks", "token-jwks-refresh", "token-audience", "token-leeway", "token-max-bytes"} {
 		if !strings.Contains("\n"+err.Error(), "\n"+name+":") {
 			t.Errorf("%s is missing in\n%v", name, err)
 		}

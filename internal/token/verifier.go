@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,7 +14,6 @@ import (
 
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/filewatch"
-	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/grant"
 )
@@ -53,7 +53,7 @@ type Verifier struct {
 	retries bool      // the last fetch has failed, so the next one is due after retryTime
 
 	reading sync.Mutex       // guards the fields below
-	files   map[string]*file // empty before Run
+	files   map[source]*file // empty before Run
 	jwks    []*key           // nil before the first successful fetch
 
 	problems atomic.Pointer[[]FileProblem]
@@ -84,7 +84,7 @@ type parked struct {
 // New returns a verifier that has no keys before Run. c must be valid.
 func New(c Config, log *slog.Logger, meter metric.Meter) (*Verifier, error) {
 	v := &Verifier{
-		revocations: make(chan struct{}, 1), log: log, client: newClient(), files: map[string]*file{},
+		revocations: make(chan struct{}, 1), log: log, client: newClient(), files: map[source]*file{},
 		wake: make(chan struct{}, 1), slow: make(chan parked, maxParked),
 	}
 	v.keys.Store(newKeySet(nil, c.Enabled()).under(newPolicy(c)))
@@ -216,15 +216,18 @@ func (v *Verifier) work(ctx context.Context) {
 func (v *Verifier) Run(ctx context.Context) error {
 	defer v.stop()
 
-	paths := func() []string { return v.config().Keys }
+	paths := func() []string {
+		c := v.config()
+		return slices.Concat(c.Keys, c.Secrets)
+	}
 	v.watcher.ChangedNow(paths()...) // This comes first, so that a change during the reading is noticed later.
-	if err := v.readFiles(ctx); err != nil {
+	if err := v.readFiles(); err != nil {
 		return err
 	}
 
 	var workers sync.WaitGroup
 	defer workers.Wait() // before stop
-	workers.Go(func() { v.watcher.Run(ctx, paths, func() { v.followFiles(keyfile.Unattended(ctx)) }) })
+	workers.Go(func() { v.watcher.Run(ctx, paths, func() { v.followFiles(ctx) }) })
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		workers.Go(func() { v.work(ctx) })
 	}
@@ -316,8 +319,8 @@ func (v *Verifier) publish() {
 // publishUnder is [Verifier.publish] with the policy p. The caller holds v.reading.
 func (v *Verifier) publishUnder(p *policy) {
 	var all []*key
-	for _, path := range p.Keys {
-		all = append(all, v.files[path].keys...)
+	for _, s := range p.sources() {
+		all = append(all, v.files[s].keys...)
 	}
 
 	partial := p.JWKS != "" && v.jwks == nil

@@ -104,13 +104,16 @@ func TestAnEditThatIsUndoneAfterAReloadDoesNotStay(t *testing.T) {
 
 func TestKeyFilesMustBeValidAtTheStart(t *testing.T) {
 	bad := write(t, []byte("short"))
-	v := inert(t, config(func(c *Config) { c.Keys = []string{"/nowhere/key", bad, write(t, pairs()["RS256"].private)} }), nil)
+	v := inert(t, config(func(c *Config) {
+		c.Keys = []string{"/nowhere/key", write(t, pairs()["RS256"].private)}
+		c.Secrets = []string{bad}
+	}), nil)
 	waiting := verify(v, pairs()["HS256"].sign(t, "", nil))
 	err := v.Run(t.Context())
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{"token-keys: open /nowhere/key", bad + ": a secret of 5 bytes is too weak", "contains a private key"} {
+	for _, want := range []string{"token-keys: open /nowhere/key", "token-secrets: " + bad + ": line 1 has 5 bytes", "contains a private key"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("no %q in\n%v", want, err)
 		}

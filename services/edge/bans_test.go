@@ -43,7 +43,7 @@ func TestBanEndsTheConnectionsOfItsUserOnEveryTransport(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := servingWith(t, func(cfg *Config, _ *Deps) {
-		cfg.Keys, cfg.Connect, cfg.SSE = []string{file}, admit.ConnectToken, true
+		cfg.Secrets, cfg.Connect, cfg.SSE = []string{file}, admit.ConnectToken, true
 	})
 
 	random := rand.New(rand.NewPCG(1, 2))

@@ -238,12 +238,12 @@ func (c Config) validateMounts(check func(ok bool, format string, args ...any)) 
 		check(len(m.ConnectCookies)+len(m.ConnectHeaders) == 0 || hasConnectHandler,
 			"mount %q: only the connect handler receives connect-cookies and connect-headers; set connect to handler", m.Path)
 		check(m.Connect != admit.ConnectToken || tokens.Enabled(),
-			"mount %q: connect is token, but there are no keys to verify tokens; set token-keys or token-jwks", m.Path)
+			"mount %q: connect is token, but there are no keys to verify tokens; set token-secrets, token-keys or token-jwks", m.Path)
 	}
 
 	for _, n := range c.Namespaces {
 		check(n.Join != namespace.JoinToken || tokens.Enabled() || hasConnectHandler,
-			"namespace %q: join is token, but there are no keys to verify tokens; set token-keys or token-jwks", n.Topics)
+			"namespace %q: join is token, but there are no keys to verify tokens; set token-secrets, token-keys or token-jwks", n.Topics)
 	}
 	return errors.Join(errs...)
 }

@@ -32,7 +32,7 @@ func (c Config) namespaceWarnings() []conf.Warning {
 			all = append(all, conf.Warning{
 				Option: fmt.Sprintf("namespace %q", n.Topics),
 				Text:   "its rules need the user or the claims of a token, but there are no keys to verify tokens",
-				Fix:    "Set token-keys or token-jwks, or let a connect handler return the user and the claims.",
+				Fix:    "Set token-secrets, token-keys or token-jwks, or let a connect handler return the user and the claims.",
 			})
 		}
 	}

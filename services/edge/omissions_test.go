@@ -42,7 +42,7 @@ func loadFile(t *testing.T, text string, others ...string) (*Config, []string) {
 func TestWhatOpensAccessMustBeStated(t *testing.T) {
 	const (
 		none  = "namespaces: []\n"
-		keys  = "token_keys: secret.key\n"
+		keys  = "token_secrets: secret.key\n"
 		jwks  = "token_jwks: https://login.example/keys\n"
 		mount = "{path: /socket, connect: token}"
 	)
@@ -108,13 +108,13 @@ func TestWhatOpensAccessMustBeStated(t *testing.T) {
 func TestTheLinesOfAnOmissionMendIt(t *testing.T) {
 	// Each file has %s where the lines belong.
 	for _, file := range []string{
-		"connect: open\ntoken_keys: k\n%s",
-		"namespaces: []\ntoken_keys: k\n%s",
+		"connect: open\ntoken_secrets: k\n%s",
+		"namespaces: []\ntoken_secrets: k\n%s",
 		"namespaces: []\nconnect_handler: app:1\n%s",
 		"namespaces: []\nconnect: token\ntoken_jwks: https://login.example/keys\n%s",
-		"connect: open\ntoken_keys: k\nnamespaces:\n  - topics: a\n    push: deny\n    %s",
+		"connect: open\ntoken_secrets: k\nnamespaces:\n  - topics: a\n    push: deny\n    %s",
 		"namespaces:\n  - topics: a\n    join: open\n    %s",
-		"connect: open\ntoken_keys: k\nsupabase: true\nnamespaces: [%s]",
+		"connect: open\ntoken_secrets: k\nsupabase: true\nnamespaces: [%s]",
 	} {
 		_, problems := loadFile(t, strings.Replace(file, "%s", "", 1))
 		if len(problems) != 1 {
@@ -136,7 +136,7 @@ func TestTheLinesOfAnOmissionMendIt(t *testing.T) {
 // A file that skein config show has begun must not state for its user what opens access.
 func TestPrintedDefaultsStateNothing(t *testing.T) {
 	defaults := Default()
-	printed := strings.Replace(conf.YAML(&defaults), "token_keys: []", "token_keys: [secret.key]", 1)
+	printed := strings.Replace(conf.YAML(&defaults), "token_secrets: []", "token_secrets: [secret.key]", 1)
 
 	_, got := loadFile(t, printed)
 	if want := []string{"namespaces: ", "connect: "}; !slices.EqualFunc(got, want, strings.HasPrefix) {

@@ -21,7 +21,7 @@ func (c Config) unusedOptions() []conf.Warning {
 	handler := some(func(m Mount) bool { return m.CallsHandler() })
 	closed := some(func(m Mount) bool { return m.Connect != admit.ConnectOpen })
 	epoll := c.Engine != string(socket.Portable)
-	const needsKeys, needsHandler, needsEpoll = "token-keys or token-jwks", "connect to handler", "engine to auto"
+	const needsKeys, needsHandler, needsEpoll = "token-secrets, token-keys or token-jwks", "connect to handler", "engine to auto"
 
 	var all []conf.Warning
 	for _, o := range []struct {

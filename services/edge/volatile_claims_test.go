@@ -29,7 +29,7 @@ func TestNoClaimOfARuleIsVolatile(t *testing.T) {
 	} {
 		cfg := Default()
 		err := conf.Load(&cfg, conf.Source{Stderr: io.Discard, Getenv: func(string) string { return "" }, Args: []string{
-			"--connect=open", "--token-keys=a.key", "--token-user-claim=data.id", "--tenant-claim=tenant",
+			"--connect=open", "--token-secrets=a.key", "--token-user-claim=data.id", "--tenant-claim=tenant",
 			"--token-volatile-claims=" + claims,
 			"--namespaces=[{topics: 'o:{org}:{team.id}', push: deny}, " +
 				"{topics: 'p:*', join: open, push: deny, presence: {key: claims.nick}}]",

@@ -34,7 +34,7 @@ func TestCanaryFollowsEndpointDiscovery(t *testing.T) {
 		return green, string(out), err
 	}
 
-	bad, out, err := canary("--connect", "token", "--token-keys", keyFile(t))
+	bad, out, err := canary("--connect", "token", "--token-secrets", keyFile(t))
 	if err == nil || !strings.Contains(out, "token_missing") {
 		t.Fatalf("got %v, want a failure because of token_missing:\n%s", err, out)
 	}

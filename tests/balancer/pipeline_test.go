@@ -163,7 +163,7 @@ func TestPipelineRejectsGreensThatAdmitTheirClients(t *testing.T) {
 func TestPipelineInASmallFleetWithAborts(t *testing.T) {
 	t.Parallel()
 	d := startDeployment(t)
-	tokens := []string{"--connect", "token", "--token-keys", keyFile(t)}
+	tokens := []string{"--connect", "token", "--token-secrets", keyFile(t)}
 	d.try(t, attempt{"no clients", tokens, []string{canaryStep}, "blue has no clients"})
 
 	s := newSwarm(t, d.listen, 3)

@@ -4,6 +4,7 @@ package bench
 
 import (
 	"crypto/rand"
+	"encoding/base64"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -35,7 +36,7 @@ func callsAmongSockets(t *testing.T, c contender) (figures []figure) {
 // callCosts gives each socket its own user and topic.
 func callCosts(t *testing.T, c contender, sockets int) (costs []figure) {
 	secret, file := rand.Text()+"!"+rand.Text(), filepath.Join(t.TempDir(), "secret")
-	check(t, os.WriteFile(file, []byte(secret), 0o600))
+	check(t, os.WriteFile(file, asJWK(secret), 0o600))
 	s := c.start(t, setup{flags: []string{"--connect", "token", "--token-keys", file}})
 	connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: 1, Joins: 1, Concurrency: 50, Secret: secret})
 
@@ -80,4 +81,9 @@ func callCosts(t *testing.T, c contender, sockets int) (costs []figure) {
 		return router.Disconnect(ctx, &routerv1.DisconnectRequest{Target: user})
 	})
 	return costs
+}
+
+// asJWK returns a secret for token_keys, in which the programs of -before read it too.
+func asJWK(secret string) []byte {
+	return []byte(`{"kty": "oct", "k": "` + base64.RawURLEncoding.EncodeToString([]byte(secret)) + `"}`)
 }

@@ -25,7 +25,7 @@ func reloads(t *testing.T, c contender) []figure {
 	configure := func(join string) {
 		check(t, os.WriteFile(file, fmt.Appendf(nil, "namespaces: [{topics: 'room:*', join: %s, push: relay}, {topics: probe, join: open, push: relay}]\n", join), 0o600))
 	}
-	check(t, os.WriteFile(keys, []byte(secret), 0o600))
+	check(t, os.WriteFile(keys, asJWK(secret), 0o600))
 	configure("open")
 	s := c.start(t, setup{flags: []string{"--config", file, "--connect", "open", "--token-keys", keys, "--pushes-per-second", "0"}})
 	a := connect(t, population{Edges: s.listen, Sockets: sized(15_000), PerTopic: 10, Joins: 1, Concurrency: 50, Secret: secret})

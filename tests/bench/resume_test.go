@@ -17,7 +17,7 @@ func resumes(t *testing.T, c contender) []figure {
 		return nil
 	}
 	secret, file := rand.Text()+"!"+rand.Text(), filepath.Join(t.TempDir(), "secret")
-	check(t, os.WriteFile(file, []byte(secret), 0o600))
+	check(t, os.WriteFile(file, asJWK(secret), 0o600))
 	s := c.start(t, setup{edges: 2, config: withHistory, flags: []string{"--connect", "token", "--token-keys", file}})
 	a := connect(t, population{
 		Edges: s.listen[:1], Standby: s.listen[1], Sockets: sized(10_000), PerTopic: 5, Joins: 5, Concurrency: 500, Secret: secret, Resume: true,

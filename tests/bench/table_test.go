@@ -310,7 +310,7 @@ func idleStreams(t *testing.T, c contender) (figures []figure) {
 		return nil
 	}
 	secret, file := rand.Text()+"!"+rand.Text(), filepath.Join(t.TempDir(), "secret")
-	check(t, os.WriteFile(file, []byte(secret), 0o600))
+	check(t, os.WriteFile(file, asJWK(secret), 0o600))
 	for _, load := range []struct {
 		name, config string
 		population
@@ -341,7 +341,7 @@ func idleStreams(t *testing.T, c contender) (figures []figure) {
 // authenticated opens sockets that have a token and five topics of their own.
 func authenticated(t *testing.T, c contender, want setup) cost {
 	secret, file := rand.Text()+"!"+rand.Text(), filepath.Join(t.TempDir(), "secret")
-	check(t, os.WriteFile(file, []byte(secret), 0o600))
+	check(t, os.WriteFile(file, asJWK(secret), 0o600))
 	want.flags = []string{"--connect", "token", "--token-keys", file}
 	s := c.start(t, want)
 	return s.measure(t, sized(idleSockets), func() {

@@ -143,7 +143,7 @@ func startPageWorld(t *testing.T, c contender, variant string) (*pageWorld, bool
 	}
 
 	secret, file := rand.Text()+"!"+rand.Text(), filepath.Join(t.TempDir(), "secret")
-	check(t, os.WriteFile(file, []byte(secret), 0o600))
+	check(t, os.WriteFile(file, asJWK(secret), 0o600))
 	w.fleet = c.start(t, setup{
 		edges: 2, cert: files.Cert, key: files.Key, flags: []string{"--connect", "token", "--token-keys", file},
 		config: tripRules + pageRules,

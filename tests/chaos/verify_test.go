@@ -27,7 +27,7 @@ func tokenFlags(t *testing.T) []string {
 	if err := os.WriteFile(file, []byte(tokenSecret), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return []string{"--token-keys", file, "--connect", "open"}
+	return []string{"--token-secrets", file, "--connect", "open"}
 }
 
 // userFlags returns the flags of skein verify with which its clients count as the online user.

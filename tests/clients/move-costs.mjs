@@ -102,7 +102,7 @@ async function compare(t, { topic, target, event }) {
 
 const configOf = (handler) => `
 connect: token
-token_keys: [${keyFile}]
+token_secrets: [${keyFile}]
 namespaces:
   - {topics: "kept:*", join: open, push: relay, history: {size: 10}}
   - {topics: "plain:*", join: open, push: relay}

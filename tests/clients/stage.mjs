@@ -4,7 +4,7 @@ import { once } from "node:events";
 import http from "node:http";
 import { Fleet, host } from "../phoenixjs/lib/fleet.mjs";
 import { startRedis } from "../phoenixjs/lib/redis.mjs";
-import { keyFile } from "../phoenixjs/lib/signed.mjs";
+import { jwkFile } from "../phoenixjs/lib/signed.mjs";
 import { eventually } from "../phoenixjs/lib/wait.mjs";
 
 /** maxFrame is the size limit of the edges. */
@@ -13,7 +13,7 @@ export const maxFrame = 256 * 1024;
 const config = (handler) => `
 api_keys: []
 connect: token
-token_keys: [${keyFile}]
+token_keys: [${jwkFile}]
 token_leeway: 0s
 token_grace: 1s
 handler_min_calls: 1000 # scenarios share the handler, and one that holds a call must not delay the others

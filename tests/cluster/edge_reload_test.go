@@ -14,7 +14,7 @@ func (c *fleet) reloadEdge(e *edgeNode, s size) {
 	c.t.Helper()
 	cfg := edge.Default()
 	cfg.Delay, cfg.Namespaces, cfg.BackendEvents = c.delay, s.namespaces(), s.events
-	cfg.Keys = s.tokenKeys
+	cfg.Secrets = s.tokenKeys
 	if err := e.Reload(c.t.Context(), cfg); err != nil {
 		c.t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ func (c *fleet) startEdge(id, host string) *edgeNode {
 	cfg.ID, cfg.Delay, cfg.Routers = id, c.delay, []string{c.seedName()}
 	cfg.Namespaces, cfg.BackendEvents = c.size.namespaces(), c.size.events
 	cfg.SSE = true
-	cfg.Keys = c.size.tokenKeys
+	cfg.Secrets = c.size.tokenKeys
 	cfg.FailureTimeout = c.timeoutAt(host)
 	if c.size.tuneEdge != nil {
 		c.size.tuneEdge(&cfg)

@@ -15,7 +15,7 @@ import (
 
 const tokenSecret = "a-secret-that-only-these-tests-use-for-their-tokens"
 
-// tokenKeys returns the value of token_keys that verifies [tokenOf].
+// tokenKeys returns the value of token_secrets that verifies [tokenOf].
 func tokenKeys(t *testing.T) []string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "token.key")

@@ -103,11 +103,12 @@ func TestKeysOfTheReleaseWork(t *testing.T) {
 	if err := json.Unmarshal([]byte(run(t, skein, "keys", "api", "chat", "--scopes", "publish", "-o", "json")), &api); err != nil {
 		t.Fatal(err)
 	}
-	var files, tokens []string
+	var tokens []string
+	files := map[string][]string{} // by their suffix
 	for alg, suffix := range map[string]string{"HS256": "", "HS512": "", "RS256": ".pub", "PS256": ".pub", "ES256": ".pub", "EdDSA": ".pub"} {
 		file := dir + "/" + alg
 		run(t, skein, "keys", "token", "--alg", alg, "--out", file)
-		files = append(files, file+suffix)
+		files[suffix] = append(files[suffix], file+suffix)
 		for _, signer := range []string{skein, current(t) + "/skein"} {
 			tokens = append(tokens, run(t, signer, "token", "make", "--key", file, "--alg", alg, "--sub", "ada"))
 		}
@@ -120,8 +121,9 @@ tls_ca: %[1]s/ca.crt
 api_keys: [{name: chat, sha256: %[2]q, scopes: [publish]}]
 namespaces: []
 connect: token
-token_keys: [%[3]s]
-`, dir, api.SHA256, strings.Join(files, ", ")))
+token_secrets: [%[3]s]
+token_keys: [%[4]s]
+`, dir, api.SHA256, strings.Join(files[""], ", "), strings.Join(files[".pub"], ", ")))
 	for _, token := range tokens {
 		connect(t, f, "&token="+token)
 	}

@@ -46,7 +46,8 @@ func TestChartRefusesTheOmissionsThatTheProgramsRefuse(t *testing.T) {
 	t.Parallel()
 	const jwks = `namespaces: [], token_jwks: "https://id.example/keys"`
 	const handler = `namespaces: [], connect_handler: "https://app.example/skein"`
-	keys := "namespaces: [], token_keys: " + process.Root() + "/deploy/compose/secrets/token.key"
+	keys := "namespaces: [], token_secrets: " + process.Root() + "/deploy/compose/secrets/token.key"
+	publicKey := process.Root() + "/cmd/skein/internal/keys/testdata/test-keys-0.1.0/ES256.key.pub"
 
 	for _, c := range []struct{ settings, want string }{
 		{`log_level: info`, `{topics: "*", join: open, push: relay}`},
@@ -57,7 +58,8 @@ func TestChartRefusesTheOmissionsThatTheProgramsRefuse(t *testing.T) {
 		{`namespaces: [{topics: ["a:{sub}", b], push: deny}]`, `namespace "b": join is missing`},
 		{keys, "`connect: token`"},
 		{keys + ", connect: open", ""},
-		{"namespaces: [], token_keys: []", ""},
+		{"namespaces: [], token_secrets: [], token_keys: []", ""},
+		{"namespaces: [], token_keys: " + publicKey, "`connect: token`"},
 		{keys + ", mounts: [{path: /socket, connect: token}]", ""},
 		{keys + ", mounts: [{path: /a, connect: token}]", "`connect: open`"},
 		{keys + ", mounts: [{path: /socket, connect: token}, {path: /a}]", "`connect: open`"},
@@ -96,7 +98,7 @@ func TestChartFindsRulesWhereverUsersPutThem(t *testing.T) {
 		{`edge: {settings: {namespaces: '` + rules + `'}}`, ""},
 		{`edge: {settings: {namespaces: ` + reference + `}}`, ""},
 		{`edge: {settings: {namespaces: $(RULES)}}`, ""},
-		{`edge: {settings: {config: /own/skein.yaml, token_keys: /own/key}}`, ""},
+		{`edge: {settings: {config: /own/skein.yaml, token_secrets: /own/key}}`, ""},
 		{`edge: {env: [{name: SKEIN_CONFIG, valueFrom: ` + reference + `}]}`, ""},
 		{`edge: {env: [{name: SKEIN_NAMESPACES, value: '` + rules + `'}]}`, ""},
 		{`edge: {env: [{name: SKEIN_NAMESPACES, valueFrom: ` + reference + `}]}`, ""},

@@ -94,9 +94,9 @@ func TestHooksRejectInvalidSettings(t *testing.T) {
 		`settings: {namespaces: [{topics: "room:*", join: open, push: deny}], poll: 1s}`:     "",
 		`settings: {namespaces: [{topics: "room:*", join: members, push: deny}]}`:            "members",
 		`edge: {settings: {namspaces: []}}`:                                                  "did you mean",
-		`edge: {settings: {check-origin: []}, env: [{name: SKEIN_CONNECT, value: token}]}`:   "token-keys",
+		`edge: {settings: {check-origin: []}, env: [{name: SKEIN_CONNECT, value: token}]}`:   "token-secrets",
 		`edge: {settings: {loops: -1}}`:                                                      "loops",
-		`edge: {settings: {connect: token, token-keys: /missing/token.key}}`:                 "/missing/token.key",
+		`edge: {settings: {connect: token, token-secrets: /missing/token.key}}`:              "/missing/token.key",
 		`router: {settings: {handler-secret-file: /missing/secret}}`:                         "/missing/secret",
 		`presence: {settings: {api-keys: [{name: a, file: /missing/key, scopes: [admin]}]}}`: "/missing/key",
 	} {

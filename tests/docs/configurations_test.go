@@ -26,7 +26,7 @@ var (
 	namespacesFlag = regexp.MustCompile(`--namespaces[ =]'(\[[^']*\])'`)
 
 	accessOption = regexp.MustCompile(`^(namespaces|strict|mounts|check_origin|api_keys|supabase(_keys)?|` +
-		`connect(_handler|_cookies|_headers)?|token_(keys|jwks|issuer|audience|require_exp|user_claim))$`)
+		`connect(_handler|_cookies|_headers)?|token_(secrets|keys|jwks|issuer|audience|require_exp|user_claim))$`)
 )
 
 // documentedConfigurations returns the different configurations in the pages, examples and deployments of a checkout.
@@ -108,7 +108,7 @@ func accessOptions(node *yaml.Node) (all []*yaml.Node) {
 		options.Content = append(options.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: name}, value)
 	}
 
-	decisive := []string{"namespaces", "connect", "connect_handler", "token_keys", "token_jwks", "api_keys"}
+	decisive := strings.Fields("namespaces connect connect_handler token_secrets token_keys token_jwks api_keys")
 	if slices.ContainsFunc(decisive, func(key string) bool { return valueOf(options, key) != nil }) {
 		return []*yaml.Node{options}
 	}

@@ -36,7 +36,7 @@ var exceptions = []struct {
 	{`^client_events:`, ` writes `, "the file states a relay, and only its owner knows which events to allow"},
 	{`^- \{name: app`, `without a key`, "the file now says api_keys: [], which states that the API is open"},
 	{`^token_issuer:`, `another issuer`, "only the owner knows that several issuers share the keys"},
-	{`^token_audience:`, `another app`, "only the owner knows that other applications share the files of token_keys"},
+	{`^token_audience:`, `another app`, "only the owner knows that other applications share the files of token_secrets"},
 	{`^push_only_clients:`, `.`, "the file states join: token, and only its owner knows that some tokens must not read"},
 	{`^supabase_keys:`, `at /realtime/v1`, "the file states who may join, and these keys are public"},
 }
@@ -94,7 +94,7 @@ func newTrial(t *testing.T, app *application, options *yaml.Node) *trial {
 	t.Helper()
 	apiKeys := "- {name: app, sha256: " + strings.Repeat("ab", 32) + ", scopes: [publish]}"
 	own := map[string]string{
-		"handler": app.url, "connect_handler": app.url, "token_jwks": app.url + "/keys", "token_keys": app.keyFile,
+		"handler": app.url, "connect_handler": app.url, "token_jwks": app.url + "/keys", "token_secrets": app.keyFile,
 		"token_issuer": "login", "token_audience": "app", "supabase_keys": "public", "api_keys": apiKeys,
 		"check_origin": "https://app.example",
 	}
@@ -120,8 +120,8 @@ func newTrial(t *testing.T, app *application, options *yaml.Node) *trial {
 	if !has("api_keys") {
 		r.completion = append(r.completion, "SKEIN_API_KEYS="+apiKeys)
 	}
-	if !has("token_keys") && !has("token_jwks") && !has("connect_handler") {
-		r.completion = append(r.completion, "SKEIN_TOKEN_KEYS="+app.keyFile)
+	if !has("token_secrets") && !has("token_jwks") && !has("connect_handler") {
+		r.completion = append(r.completion, "SKEIN_TOKEN_SECRETS="+app.keyFile)
 	}
 	if !has("connect") {
 		r.completion = append(r.completion, "SKEIN_CONNECT=open")

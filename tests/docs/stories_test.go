@@ -29,7 +29,7 @@ var stories = []story{
 	{"a small backend", []ref{{smallBackendPage, "flask run"}}, smallBackend},
 	{"the app of the README", blocksOf(readme, "make dev ARGS"), readmeApp},
 	{"the mesh of the README", blocksOf(readme, "make build", "grpcurl", "kill %1"), readmeMesh},
-	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}}, tokens},
+	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}, {"docs/reference/secret-files.md", "encoded="}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},
 	{"simulated fleets", []ref{
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario add\n"},
@@ -73,4 +73,8 @@ func tokens(r *reader) {
 		r.t.Errorf("unexpected description of the token:\n%s", written)
 	}
 	r.interrupt("skein dev")
+
+	if written := r.next(shell); !contains(written, "verified", "yes") {
+		r.t.Errorf("the JWK does not verify the token:\n%s", written)
+	}
 }

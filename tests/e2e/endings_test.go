@@ -36,7 +36,7 @@ func TestWhyAUserGetsNoMessages(t *testing.T) {
 		return text
 	}
 	f := plan{routers: 1, edges: 2, edgeFlags: []string{
-		"--token-keys", key, "--connect", "open", "--join-rejection-delay", "0s",
+		"--token-secrets", key, "--connect", "open", "--join-rejection-delay", "0s",
 		"--namespaces", `[{topics: "room:*", join: token, push: relay}, {topics: "staff:*", join: token, push: relay}]`,
 		"--mounts", `[{path: /socket}, {path: /private, connect: token}]`,
 	}}.start(t)

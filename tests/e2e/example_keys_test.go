@@ -33,7 +33,7 @@ func TestExampleKeysAreReportedWhileTheyAreInUse(t *testing.T) {
 	write("api.keys", own)
 	write("skein.yaml", fmt.Sprintf(`
 connect: token
-token_keys: %s/token.keys
+token_secrets: %s/token.keys
 api_keys: [{name: shop, file: %[1]s/api.keys, scopes: [admin]}]
 namespaces: [{topics: "room:*", join: token, push: relay}]`, dir))
 	at := process.Addresses(t, 5)
@@ -47,18 +47,14 @@ namespaces: [{topics: "room:*", join: token, push: relay}]`, dir))
 			return code == 0 && matchesAll(stdout, patterns)
 		})
 	}
-	logged(t, server, `"option":"token-keys","problem":"has a public example key`, "skein keys token")
-	doctorPrints("^Nothing has failed, but public example keys", "Note example-key: token-keys has", "skein keys token")
+	logged(t, server, `"option":"token-secrets","problem":"has a public example key`, "skein keys token")
+	doctorPrints("^Nothing has failed, but public example keys", "Note example-key: token-secrets has", "skein keys token")
 
 	write("api.keys", own+"\n"+read("backend.key"))
 	logged(t, server, `"option":"api-keys \"shop\"","problem":"has a public example key`)
-	doctorPrints("Note example-key: token-keys has", `Note example-key: api-keys "shop" has`)
+	doctorPrints("Note example-key: token-secrets has", `Note example-key: api-keys "shop" has`)
 
 	write("api.keys", own)
-	write("token.keys", "change-me-before-this-goes-to-production")
-	logged(t, server, `"option":"token-keys","problem":"has a secret that others may guess`)
-	doctorPrints("^Nothing has failed, but others may", "Note doubtful-secret: token-keys has a secret")
-
 	write("token.keys", "# "+read("token.key")+"\n"+own)
 	doctorPrints("^Nothing is wrong")
 }

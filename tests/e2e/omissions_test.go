@@ -74,7 +74,7 @@ func TestOneRunListsAllOmissions(t *testing.T) {
 const closedRules = `
 api_keys: []
 connect: open
-token_keys: KEYS
+token_secrets: KEYS
 rejection_delay: 0s
 namespaces:
   - {topics: "price:*", join: open, push: deny}

@@ -120,7 +120,7 @@ func startRotation(t *testing.T, order [][]string) *rotation {
 	r.app = newApplication(r, key)
 	r.config = fmt.Sprintf(`
 connect: token
-token_keys: %s
+token_secrets: %s
 token_grace: 5m
 join_rejection_delay: 0s
 handler_secret_file: %s

@@ -29,7 +29,7 @@ import (
 // newEdge returns the address for clients.
 func newEdge(t *testing.T, r *router, args ...string) string {
 	listen := address()
-	serve(t, "skein-edge", append([]string{"--listen", listen, "--agent", address(), "--routers", r.grpc, "--token-keys", tokenKeys(t),
+	serve(t, "skein-edge", append([]string{"--listen", listen, "--agent", address(), "--routers", r.grpc, "--token-secrets", tokenKeys(t),
 		"--connect", "open", "--namespaces", namespaces}, args...)...).ready()
 	return listen
 }

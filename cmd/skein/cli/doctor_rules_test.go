@@ -27,7 +27,7 @@ func fleetWith(t *testing.T, processes ...string) (f doctor.Fleet) {
 		var cfg conf.Config = new(router.Default())
 		asEdge := edge.Default()
 		if strings.HasPrefix(line, "e") {
-			cfg, rules.Service, flags = &asEdge, "edge", append(flags, "--token-keys=secret.key")
+			cfg, rules.Service, flags = &asEdge, "edge", append(flags, "--token-secrets=secret.key")
 		}
 		source := conf.Source{Args: flags, Getenv: func(string) string { return "" }, Draft: true}
 		if err := conf.Load(cfg, source); err != nil {

@@ -71,7 +71,7 @@ func documentedYAML(t *testing.T) map[string][]string {
 func TestDocumentedYAMLIsValid(t *testing.T) {
 	ownKey := `api_keys: [{name: app, scopes: [publish], sha256: "` + strings.Repeat("5a", 32) + "\"}]\n"
 	statesKeys := regexp.MustCompile(`(?m)^api_keys:`)
-	fromEarlierPages := map[string]string{"docs/live-tables.md": "connect: token\ntoken_keys: token.key\n"}
+	fromEarlierPages := map[string]string{"docs/live-tables.md": "connect: token\ntoken_secrets: token.key\n"}
 
 	for file, texts := range documentedYAML(t) {
 		for _, text := range texts {

@@ -7,5 +7,5 @@ namespaces:
   # receive, write push: deny.
   - {topics: "room:*", join: handler, push: handler, handler: "http://app.default:8000/skein", history: {size: 1000}}
 connect: token
-token_keys: /etc/skein/secrets/skein-tokens/token.key
+token_secrets: /etc/skein/secrets/skein-tokens/token.key
 ...

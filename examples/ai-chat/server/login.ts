@@ -5,7 +5,7 @@ import { type Context, Hono } from "hono";
 import { getCookie, setCookie } from "hono/cookie";
 import { SignJWT } from "jose";
 
-const { SKEIN_TOKEN_KEYS = "secret.key", CHAT_SOCKET = "ws://127.0.0.1:4000/socket" } = process.env;
+const { SKEIN_TOKEN_SECRETS = "secret.key", CHAT_SOCKET = "ws://127.0.0.1:4000/socket" } = process.env;
 
 export type Login = { Variables: { user: string; name?: string } };
 
@@ -47,7 +47,7 @@ login.get("/session", (context) => {
 
 login.get("/token", async (context) => {
   // The comment keeps the build of Next.js from packing the whole project, with the key.
-  const secret = Buffer.from(readFileSync(/* turbopackIgnore: true */ SKEIN_TOKEN_KEYS, "utf8").trim());
+  const secret = Buffer.from(readFileSync(/* turbopackIgnore: true */ SKEIN_TOKEN_SECRETS, "utf8").trim());
   const token = new SignJWT({ sub: context.var.user }).setProtectedHeader({ alg: "HS256" }).setExpirationTime("1h");
   return context.json({ token: await token.sign(secret) });
 });

@@ -36,7 +36,7 @@ tutorial_leads_to_a_server() {
   follow your-web-app.md 'skein keys token'
   printed=$(follow one-server.md 'skein keys api')
   key=$(grep -o 'skein_[^ ]*' <<<"$printed")
-  block your-web-app.md token_keys | grep -Ev '^(token_keys|handler_secret_file):' >skein.yaml
+  block your-web-app.md token_secrets | grep -Ev '^(token_secrets|handler_secret_file):' >skein.yaml
   block one-server.md handler_secret_file | sed -E "s/[0-9a-f]{64}/$(grep -Eo '[0-9a-f]{64}' <<<"$printed")/" >>skein.yaml
   follow one-server.md 'apt install'
   not systemctl --quiet is-active "${fleet[@]}"
@@ -51,7 +51,7 @@ tutorial_leads_to_a_server() {
 
 # The sockets of the next steps have no valid tokens.
 server_admits_guests() {
-  sed -i -E '/^(connect|token_keys|namespaces):/d; /^  (- topics|  [a-z]+):/d' /etc/skein/skein.yaml
+  sed -i -E '/^(connect|token_secrets|namespaces):/d; /^  (- topics|  [a-z]+):/d' /etc/skein/skein.yaml
   printf '%s\n' 'sse: true' "$rules" >>/etc/skein/skein.yaml
   systemctl restart skein
   connect

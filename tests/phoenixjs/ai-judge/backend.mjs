@@ -40,7 +40,7 @@ export class Backend {
 
   async start() {
     const { checks, database, graceSeconds } = this.world;
-    const env = { SKEIN_TOKEN_KEYS: import.meta.filename, CHAT_GRACE_SECONDS: String(graceSeconds) };
+    const env = { SKEIN_TOKEN_SECRETS: import.meta.filename, CHAT_GRACE_SECONDS: String(graceSeconds) };
     const process = Object.assign(this.#signals, { env, exit: () => this.exit() });
     const log = (...args) => this.isGone || checks.logged(format(...args));
 

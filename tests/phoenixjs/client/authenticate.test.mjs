@@ -21,7 +21,7 @@ execFileSync(path.join(binaries, "skein"), ["keys", "token", "--out", key]);
 const secret = readFileSync(key, "utf8").trim();
 const fleet = new Fleet({
   routers: 1, presence: 0, edges: 1, config: 'namespaces: [{topics: "*", join: token, push: relay}, {topics: "team:{teams}", join: token, push: relay}]',
-  edge: ["--connect", "token", "--token-keys", key, "--token-leeway", "0s", "--rejection-delay", "0s"],
+  edge: ["--connect", "token", "--token-secrets", key, "--token-leeway", "0s", "--rejection-delay", "0s"],
 });
 before(() => fleet.start());
 after(() => fleet.stop());

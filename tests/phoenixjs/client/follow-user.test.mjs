@@ -11,7 +11,7 @@ import { eventually } from "../lib/wait.mjs";
 const config = `
 sse: true
 connect: token
-token_keys: [${keyFile}]
+token_secrets: [${keyFile}]
 namespaces: [{topics: "feed:*", join: open, push: deny, history: {size: 10}}]
 `;
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config });

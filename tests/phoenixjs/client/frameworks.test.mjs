@@ -51,7 +51,7 @@ const fleet = new Fleet({
 api_keys: []
 check_origin: false
 connect: token
-token_keys: [${keyFile}]
+token_secrets: [${keyFile}]
 mounts: [{path: /socket}, {path: /open, connect: open}]
 ${blocks("docs/react.md", "yaml")[0].replace("http://127.0.0.1:8000", origin)}
   - {topics: "room:1", join: open, push: relay, history: {size: 100}}

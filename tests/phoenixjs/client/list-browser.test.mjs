@@ -9,7 +9,7 @@ import { Browser } from "../lib/browser.mjs";
 import { Fleet } from "../lib/fleet.mjs";
 import { keyFile, sign } from "../lib/signed.mjs";
 
-const config = `{token_keys: ${keyFile}, connect: token, namespaces: [{topics: "user:{sub}", push: deny}]}`;
+const config = `{token_secrets: ${keyFile}, connect: token, namespaces: [{topics: "user:{sub}", push: deny}]}`;
 const fleet = new Fleet({ routers: 1, edges: 1, config });
 const browser = new Browser();
 before(() => Promise.all([fleet.start(), browser.start()]));

@@ -15,7 +15,7 @@ import { eventually } from "../lib/wait.mjs";
 const config = `
 sse: true
 connect: token
-token_keys: [${keyFile}]
+token_secrets: [${keyFile}]
 api_keys: []
 namespaces: [{topics: feed, join: open, push: relay, history: {size: 10}}]
 `;

@@ -7,9 +7,13 @@ import { scratch } from "./scratch.mjs";
 
 const secret = randomBytes(32).toString("hex");
 
-/** keyFile is the value for token_keys. */
+/** keyFile is the value for token_secrets. */
 export const keyFile = path.join(scratch("key"), "secret");
 writeFileSync(keyFile, secret, { mode: 0o600 });
+
+/** jwkFile has the same secret for token_keys, in which the last release reads it too. */
+export const jwkFile = `${keyFile}.jwk`;
+writeFileSync(jwkFile, JSON.stringify({ kty: "oct", k: Buffer.from(secret).toString("base64url") }), { mode: 0o600 });
 
 /**
  * sign returns a token that is valid for an hour.

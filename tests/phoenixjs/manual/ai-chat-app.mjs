@@ -89,7 +89,7 @@ export class App {
 
     const routers = this.fleet.routers.map(({ grpc }) => grpc).join();
     this.outbox = this.#spawn(path.join(binaries, "skein"), ["outbox", "--router", routers]);
-    this.#env.SKEIN_TOKEN_KEYS = keys;
+    this.#env.SKEIN_TOKEN_SECRETS = keys;
     this.servers = await Promise.all([this.startServer(), this.startServer()]);
   }
 

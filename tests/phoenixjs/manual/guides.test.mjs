@@ -18,7 +18,7 @@ const fleet = new Fleet({
   routers: 1, edges: 1, config: `
 supabase: true
 connect: open
-token_keys: ${keyFile}
+token_secrets: ${keyFile}
 namespaces:
   - {topics: "room:*", join: open, push: relay, history: {size: 2}}
   - {topics: "chat:*", join: open, push: relay}

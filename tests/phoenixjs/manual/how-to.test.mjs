@@ -25,7 +25,7 @@ const fleet = new Fleet({
   routers: 1, edges: 1, presence: 0,
   config: [
     "connect: open",
-    `token_keys: ${keyFile}`,
+    `token_secrets: ${keyFile}`,
     block("cors.md", "check_origin:"),
     block("limits.md", "pushes_per_second:"),
     'namespaces: [{topics: "room:*", join: open, push: relay}]',

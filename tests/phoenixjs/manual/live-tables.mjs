@@ -36,7 +36,7 @@ const yaml = rules.replace("topics: users", recipes.match(/`(topics: \[users.*?)
 const config = `
 supabase: true
 connect: open
-token_keys: ${keyFile}
+token_secrets: ${keyFile}
 api_keys: []
 ${yaml}  - {topics: ["user:{sub}", "${supabaseNamespace}"], push: deny}`;
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config, http: true });

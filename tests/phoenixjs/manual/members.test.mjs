@@ -11,7 +11,7 @@ import { eventually } from "../lib/wait.mjs";
 
 const config = `
 connect: token
-token_keys: ${keyFile}
+token_secrets: ${keyFile}
 api_keys: []
 namespaces:
   - {topics: "user:{sub}", push: deny, history: {size: 2}}

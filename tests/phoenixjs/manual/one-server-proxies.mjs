@@ -78,7 +78,7 @@ const skein = {
   command: [path.join(binaries, "skein"), "serve", "--config"],
   config: JSON.stringify({
     listen, http: api, grpc: "", presence_grpc: "", admin: "", dashboard: "", api_keys: [],
-    sse: true, connect: "token", token_keys: [keyFile], namespaces: [{ topics: "room:*", join: "open", push: "relay" }],
+    sse: true, connect: "token", token_secrets: [keyFile], namespaces: [{ topics: "room:*", join: "open", push: "relay" }],
   }),
 };
 

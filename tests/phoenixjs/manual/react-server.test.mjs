@@ -29,7 +29,7 @@ function bundle(contents, options) {
 
 test("the page has its data before any request, keeps it as text, and becomes live", async (t) => {
   const namespaces = [{ topics: "project:*", join: "open", push: "deny" }];
-  const config = JSON.stringify({ check_origin: false, connect: "token", token_keys: keyFile, namespaces });
+  const config = JSON.stringify({ check_origin: false, connect: "token", token_secrets: keyFile, namespaces });
   const fleet = new Fleet({ routers: 1, presence: 0, edges: 1, config });
   t.after(() => fleet.stop());
   await fleet.start();

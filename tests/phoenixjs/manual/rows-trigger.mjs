@@ -23,7 +23,7 @@ const manual = "tests/phoenixjs/manual/rows-trigger.md";
 const [[rules], [schema], [route], [script, supabaseScript]] = ["yaml", "sql", "python", "js"]
   .map((language) => blocks(manual, language));
 const supabaseRule = rules.split("\n")[1].replace("todos:", "realtime:todos:");
-const config = `supabase: true\nconnect: open\ntoken_keys: ${keyFile}\n${rules}${supabaseRule}\n`;
+const config = `supabase: true\nconnect: open\ntoken_secrets: ${keyFile}\n${rules}${supabaseRule}\n`;
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config });
 const folder = mkdtempSync(path.join(tmpdir(), "skein-tables-"));
 const database = `postgres:///postgres?user=postgres&host=${folder}`;

@@ -51,7 +51,7 @@ const site = `http://${host}:${backend.address().port}`;
 
 const fleet = new Fleet({
   routers: 1, presence: 0, edges: 4, http: true, edge: ["--drain-delay", "0s", ...(real ? [] : ["--idle-timeout", "3s"])],
-  config: `{sse: true, connect: token, token_keys: [${keyFile}], check_origin: "off", api_keys: [],
+  config: `{sse: true, connect: token, token_secrets: [${keyFile}], check_origin: "off", api_keys: [],
     namespaces: [{topics: "feed:*", join: handler, push: deny, handler: "${site}", timeout: 30s,
       history: {size: 10000, ttl: 1h}}]}`,
 });

@@ -10,7 +10,7 @@ import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 const [rules] = blocks("docs/supabase.md", "yaml");
-const config = rules.replace(/^token_jwks: .*/m, `token_keys: ${keyFile}`);
+const config = rules.replace(/^token_jwks: .*/m, `token_secrets: ${keyFile}`);
 const fleet = new Fleet({ routers: 1, edges: 1, config });
 before(() => fleet.start());
 after(() => fleet.stop());

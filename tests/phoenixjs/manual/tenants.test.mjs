@@ -17,7 +17,7 @@ const phoenix = newest;
 
 const manual = readFileSync(new URL("../../../docs/tenants.md", import.meta.url), "utf8");
 const [rules, turns, , devices] = [...manual.matchAll(/```yaml\n(.*?)```/gs)].map(([, text]) => text);
-const configWith = (more) => `${more}\nsse: true\n${turns}${rules.replace(/token_keys: .*/, `token_keys: [${keyFile}]`)}${devices.replace("namespaces:\n", "")}`;
+const configWith = (more) => `${more}\nsse: true\n${turns}${rules.replace(/token_secrets: .*/, `token_secrets: [${keyFile}]`)}${devices.replace("namespaces:\n", "")}`;
 
 const fleet = new Fleet({ routers: 1, edges: 1, config: configWith("") });
 before(() => fleet.start());

@@ -196,7 +196,7 @@ test("the production settings work behind TLS, with API keys", async () => {
   writeFileSync("admin.key", `${operatorKey}\n`);
   const settings = blocks("one-server", "yaml")[0].replace(/[0-9a-f]{64}/, printed.match(/[0-9a-f]{64}/)[0])
     .replaceAll("/etc/skein", process.cwd()).replaceAll("app.example", "localhost");
-  writeFileSync("skein.yaml", rules.replace(/^(token_keys|handler_secret_file):.*\n/gm, "") + settings);
+  writeFileSync("skein.yaml", rules.replace(/^(token_secrets|handler_secret_file):.*\n/gm, "") + settings);
   writeFileSync("app.py", backend);
   sh("skein keys certs localhost --dir .");
   writeFileSync("nginx.conf", `daemon off; pid pid; events {} http { access_log off; server {

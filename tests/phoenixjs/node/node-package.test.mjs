@@ -26,7 +26,7 @@ const fleet = new Fleet({
   edges: 1,
   config: `
 connect: open
-token_keys: ${keyFile}
+token_secrets: ${keyFile}
 namespaces:
   - {topics: "room:*", join: open, push: relay, history: {size: 1}}
   - {topics: "presence:*", join: open, push: relay, presence: {key: params.user_id, meta: [status]}}

@@ -31,7 +31,7 @@ before(() => run("skein", ["keys", "token", "--out", key]));
 
 const perAddress = 30; // more than one test needs, including the remaining connections of earlier tests
 const flags = [
-  "--drain-delay", "0s", "--outbox-bytes", "16KiB", "--send-buffer", "8KiB", "--sockets-per-ip", `${perAddress}`, "--connect", "open", "--token-keys", key, "--longpoll-window", "2s",
+  "--drain-delay", "0s", "--outbox-bytes", "16KiB", "--send-buffer", "8KiB", "--sockets-per-ip", `${perAddress}`, "--connect", "open", "--token-secrets", key, "--longpoll-window", "2s",
   "--mounts", "[{path: /strict, idle_timeout: 1s, longpoll_window: 1s}, {path: /small, longpoll_window: 2s, max_frame_size: 4KiB, max_fragmented_message_size: 4KiB}, {path: /private, connect: token}, {path: /patient, longpoll_window: 60s}]",
 ];
 

@@ -46,7 +46,7 @@ async function serve(t, { namespace, routes, tokens, options }) {
   const home = mkdtempSync(`${tmpdir()}/skein-doctor-`);
   const [listen, api, grpc, presence, admin, dashboard] = await addresses(6);
   writeFileSync(`${home}/token.key`, secret);
-  const login = tokens ? { connect: "token", token_keys: [`${home}/token.key`] } : { connect: "handler", connect_handler: handler, connect_cookies: ["session"] };
+  const login = tokens ? { connect: "token", token_secrets: [`${home}/token.key`] } : { connect: "handler", connect_handler: handler, connect_cookies: ["session"] };
   writeFileSync(`${home}/skein.yaml`, JSON.stringify({
     ...login, check_origin: [origin], rejection_delay: "0s", api_keys: [], ...options,
     namespaces: [{ topics: "room:*", join: "handler", push: "handler", handler, ...namespace }],

@@ -27,7 +27,7 @@ sse: true
 supabase: true
 rejection_delay: 0s
 connect: open
-token_keys: [${keyFile}]
+token_secrets: [${keyFile}]
 token_user_claim: user_id
 connect_handler: http://${host}:${backend.address().port}
 mounts: [{path: /cookie, connect: handler}]

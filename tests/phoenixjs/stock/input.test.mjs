@@ -25,7 +25,7 @@ const fleet = new Fleet({
 supabase: true
 api_keys: []
 connect: open
-token_keys: ${path.join(folder, "secret")}
+token_secrets: ${path.join(folder, "secret")}
 namespaces:
   - {topics: "realtime:*", join: open, push: relay}
   - {topics: "room:*", join: open, push: relay, history: {size: 10}, replay: 10}

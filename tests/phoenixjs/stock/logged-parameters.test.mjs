@@ -50,7 +50,7 @@ otlp_endpoint: ${collector}/v1/traces
 trace_ratio: 1
 connect: handler
 connect_handler: ${app}
-token_keys: [${keyFile}]
+token_secrets: [${keyFile}]
 rejection_limit: 10000
 sse: true
 supabase: true

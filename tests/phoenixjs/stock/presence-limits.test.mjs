@@ -18,7 +18,7 @@ api_keys: []
 supabase: true
 sse: true
 connect: open
-token_keys: ${keyFile}
+token_secrets: ${keyFile}
 namespaces:
   - {topics: "hall", join: open, push: deny, presence: {key: params.id, max_listed: 3}}
   - {topics: "realtime:hall", join: open, push: relay, presence: {max_listed: 3}}

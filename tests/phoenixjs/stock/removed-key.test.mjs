@@ -27,7 +27,7 @@ const fleet = new Fleet({
   routers: 1, presence: 0, edges: 1, edge: ["--rejection-delay", "0s"],
   config: `namespaces: [{topics: "room:*", join: open, push: relay}, {topics: "realtime:*", join: open, push: relay}]
 connect: token
-token_keys: [${keys}]
+token_secrets: [${keys}]
 token_grace: 8s
 sse: true
 supabase: true

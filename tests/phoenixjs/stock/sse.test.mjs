@@ -49,7 +49,7 @@ const fleet = new Fleet({
   - {topics: "ticket:*", join: handler, push: relay, handler: "${site}", timeout: 30s}
 api_keys: []
 connect: open
-token_keys: [${keyFile}]
+token_secrets: [${keyFile}]
 token_leeway: 0s
 token_grace: 1s
 connect_handler: "${site}"

@@ -12,7 +12,7 @@ const fleet = new Fleet({
   routers: 1,
   config: `
 connect: open
-token_keys: ${keyFile}
+token_secrets: ${keyFile}
 mounts: [{path: /realtime/v1}]
 namespaces: [{topics: "realtime:*", join: open, push: relay, dialect: supabase, history: {size: 10}}]
 `,

@@ -48,7 +48,7 @@ supabase: true
 supabase_keys: [${Object.values(keys)}]
 check_origin: [https://app.example.com]
 connect: open
-token_keys: ${path.join(folder, "secret")}
+token_secrets: ${path.join(folder, "secret")}
 token_audience: [authenticated]
 namespaces:
   - {topics: "realtime:*", join: open, push: relay}

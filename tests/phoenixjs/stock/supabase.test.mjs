@@ -13,7 +13,7 @@ const fleet = new Fleet({
   routers: 1,
   config: `
 connect: open
-token_keys: ${keyFile}
+token_secrets: ${keyFile}
 namespaces:
   - topics: "realtime:*"
     dialect: supabase

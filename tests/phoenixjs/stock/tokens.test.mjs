@@ -28,7 +28,7 @@ namespaces:
     push: relay
 `,
   edge: [
-    "--token-keys", `${file("secret")},${file("rotated")}`, "--token-jwks", `http://${jwksAddress}/jwks.json`,
+    "--token-secrets", `${file("secret")},${file("rotated")}`, "--token-jwks", `http://${jwksAddress}/jwks.json`,
     "--token-jwks-refresh", "10s", "--token-leeway", "0s", "--token-grace", "5s", "--rejection-delay", "0s",
     "--mounts", "[{path: /private, connect: token}, {path: /explained, connect: token, explain_rejections: true}]",
   ],

@@ -32,7 +32,7 @@ after(() => backend.close());
 const config = `
 api_keys: []
 connect: open
-token_keys: [${keyFile}]
+token_secrets: [${keyFile}]
 namespaces:
   - topics: "room:*"
     join: handler

@@ -77,7 +77,7 @@ async function confirm(button, result) {
 test("a canary of a green that rejects everybody cannot be resumed, and is shown as failed", async (t) => {
   const key = `${scratch("key")}/token.key`;
   await run("skein", ["keys", "token", "--out", key]);
-  await addGreen("--connect", "token", "--token-keys", key);
+  await addGreen("--connect", "token", "--token-secrets", key);
   await page.getByRole("button", { name: "Start a rollout…" }).click();
   await shows("dialog", "skein rollout --from blue --to green --canary 20");
 
@@ -101,7 +101,7 @@ test("a canary of a green that rejects everybody cannot be resumed, and is shown
 
   await page.getByRole("button", { name: "Compare the options…" }).click();
   await shows("dialog", "Group green now differs from blue in these options:");
-  assert.deepEqual(await page.locator("dialog li").allTextContents(), ["connect", "token_keys"]);
+  assert.deepEqual(await page.locator("dialog li").allTextContents(), ["connect", "token_secrets"]);
   await checkScreens(page, "canary-options");
   await page.keyboard.press("Escape");
 

@@ -15,7 +15,7 @@ const fleet = new Fleet({
   dashboard: true,
   edge: ["--drain-delay", "1h"], // A drain of a few clients could otherwise end between two samples of the overview.
   config: JSON.stringify({
-    connect: "open", token_keys: key, high_cpu: 0, high_memory: 0, min_moves: 1000,
+    connect: "open", token_secrets: key, high_cpu: 0, high_memory: 0, min_moves: 1000,
     events_grace: "7s", // has no effect, so the fleet has a notice
     namespaces: [{ topics: "presence:*", ...open, presence: { key: "params.user_id" } }, { topics: "room:*", ...open }],
   }),

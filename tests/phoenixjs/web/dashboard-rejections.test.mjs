@@ -16,7 +16,7 @@ test("the dashboard names rejected sockets and joins", async (t) => {
   const fleet = new Fleet({
     routers: 2,
     dashboard: true,
-    config: JSON.stringify({ connect: "token", token_keys: key, rejection_delay: "0s", namespaces: [{ topics: "room:*", join: "token", push: "relay", history: { size: 1 }, replay: 1 }] }),
+    config: JSON.stringify({ connect: "token", token_secrets: key, rejection_delay: "0s", namespaces: [{ topics: "room:*", join: "token", push: "relay", history: { size: 1 }, replay: 1 }] }),
   });
   const browser = new Browser();
   const clients = [];

@@ -30,7 +30,7 @@ const fleet = new Fleet({
   config: JSON.stringify({
     namespaces: [{ topics: "presence:*", join: "open", push: "relay", presence: { key: "params.user_id" } }, { topics: "room:*", join: "open", push: "relay" }],
     connect: "open",
-    token_keys: `${folder}/token.key`,
+    token_secrets: `${folder}/token.key`,
     api_keys: Object.entries(keys).map(([name, scopes]) => ({ name, scopes, sha256: createHash("sha256").update(name).digest("hex") })),
     min_moves: 5, group: "blue", high_cpu: 0, high_memory: 0, weight_wait: "3s", move_spread: "1s", drain_cooldown: "1s",
   }),

@@ -30,7 +30,7 @@ func Command(out *output.Printer, api *command.Client) *cobra.Command {
 			"  gossip  encrypts the gossip of routers and presence instances (--gossip-key-file)\n" +
 			"  certs   protects gRPC between services (--tls-cert)\n" +
 			"  api     lets a backend call routers and presence instances (api-keys)\n" +
-			"  token   signs the tokens of clients (--token-keys)\n\n" +
+			"  token   signs the tokens of clients (--token-secrets or --token-keys)\n\n" +
 			"list and rotate show and replace the gossip keys of a running fleet.",
 		Args: command.Unknown,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

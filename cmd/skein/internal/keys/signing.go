@@ -46,18 +46,18 @@ func writeKey(out *output.Printer, algorithm, path string, private, public []byt
 	}
 
 	pub := ""
-	forEdges := path
+	forEdges := "--token-secrets " + display.Command(path)
 	wrote := fmt.Sprintf("Wrote a secret to %s.", path)
 	if public != nil {
 		pub = path + ".pub"
 		if err := create(pub, public, 0o644); err != nil {
 			return errors.Join(err, os.Remove(path))
 		}
-		forEdges = pub
+		forEdges = "--token-keys " + display.Command(pub)
 		wrote = fmt.Sprintf("Wrote a private key to %s and its public key to %s.", path, pub)
 	}
 
 	return out.Print(map[string]string{"alg": algorithm, "private": path, "public": pub}, wrote,
-		"Edges check tokens with:    --token-keys "+display.Command(forEdges),
+		"Edges check tokens with:    "+forEdges,
 		fmt.Sprintf("Make a token with it:       skein token make --key %s --alg %s --sub ada", display.Command(path), algorithm))
 }

@@ -47,7 +47,11 @@ func TestStoredTokenKeysVerifyAndSign(t *testing.T) {
 			}
 
 			config := token.Default()
-			config.Keys = []string{stored + algorithm + verifying}
+			if files := []string{stored + algorithm + verifying}; verifying == ".key" {
+				config.Secrets = files
+			} else {
+				config.Keys = files
+			}
 			released := strings.TrimSpace(string(readStored(t, algorithm+".jwt")))
 			for _, text := range []string{released, today} {
 				g, err := token.Check(t.Context(), config, text)

@@ -21,9 +21,9 @@ func TokenCommand(out *output.Printer, api *command.Client, env *command.Env) *c
 	cmd := &cobra.Command{
 		Use:   "token",
 		Short: "Create and inspect client tokens",
-		Long: "Clients authenticate with tokens (JWTs), which edges check with --token-keys and --token-jwks. The claim sub names the\n" +
-			"user, exp the expiry, topics the topics that may be joined, and push the topics that may be pushed to.\n" +
-			"skein keys token makes a key.",
+		Long: "Clients authenticate with tokens (JWTs), which edges check with --token-secrets, --token-keys and\n" +
+			"--token-jwks. The claim sub names the user, exp the expiry, topics the topics that may be joined, and push\n" +
+			"the topics that may be pushed to. skein keys token makes a key.",
 		Args: command.Unknown,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -84,9 +84,6 @@ func tokenMake(out *output.Printer, order tokenRequest, claims map[string]any) e
 	text, err := keyfile.Read(order.key)
 	if err != nil {
 		return fmt.Errorf("read the key: %w", err)
-	}
-	if err := keyfile.CheckFile(order.key, text); err != nil {
-		return fmt.Errorf("%s: %w", order.key, err)
 	}
 
 	signer, err := token.NewSigner(text, order.algorithm)

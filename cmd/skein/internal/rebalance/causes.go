@@ -30,7 +30,7 @@ func (c cause) isRetried() bool { return c.kind == ofConnections || c.kind == of
 var rules = map[cause]string{ //nolint:gochecknoglobals // a constant table
 	{ofConnections, "origin_refused"}:    "check_origin",
 	{ofConnections, "token_missing"}:     "connect and token_param",
-	{ofConnections, "token_invalid"}:     "token_keys, token_jwks, token_audience and token_issuer",
+	{ofConnections, "token_invalid"}:     "token_secrets, token_keys, token_jwks, token_audience and token_issuer",
 	{ofConnections, "token_unavailable"}: "token_jwks",
 	{ofConnections, "api_key_invalid"}:   "supabase_keys",
 	{ofConnections, "path"}:              "mounts",
@@ -39,7 +39,7 @@ var rules = map[cause]string{ //nolint:gochecknoglobals // a constant table
 	{ofConnections, "header_size"}:       "max_header_size",
 	{ofConnections, "proxy_header"}:      "proxy_protocol",
 	{ofJoins, "join_unmatched"}:          "namespaces",
-	{ofJoins, "join_unauthorized"}:       "join in namespaces, token_keys and token_jwks",
+	{ofJoins, "join_unauthorized"}:       "join in namespaces, token_secrets, token_keys and token_jwks",
 	{ofJoins, "too_many_channels"}:       "max_joins",
 }
 

@@ -207,7 +207,7 @@ func TestPlainRolloutToleratesOneForgottenPage(t *testing.T) {
 	for n, want := range map[uint64]bool{12: false, 21: true} {
 		rejected := &fleetv1.Activity{RejectedSockets: counts("token_invalid", n)}
 		v := judged(false, &fleetv1.Edge{}, &fleetv1.Edge{Activity: rejected})
-		if v.failed() != want || !strings.Contains(v.details()[0], "compare its token_keys") {
+		if v.failed() != want || !strings.Contains(v.details()[0], "compare its token_secrets") {
 			t.Errorf("got %+v, want failed %v", v, want)
 		}
 	}

@@ -137,7 +137,7 @@ func TestTheClaimsOfAConnectHandlerAreAddedToEachToken(t *testing.T) {
 	if err := os.WriteFile(keys, []byte(oldSecret), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, "token_keys: "+keys+loginRules+loginOverHTTP(t))
+	s := serve(t, "token_secrets: "+keys+loginRules+loginOverHTTP(t))
 	c := s.login(claimsParam(`{"team":[7,9],"push":[]}`) + "&token=" + sign(t, oldSecret, "team:7"))
 	if !joins(t, c, "team:7") || joins(t, c, "team:9") {
 		t.Error("the socket needs the team of the handler and the topics of the token")

@@ -281,7 +281,7 @@ func TestTheDemoNamesWhatKeepsItOut(t *testing.T) {
 		"connect: open\nnamespaces: [{topics: 'room:*', join: token, push: relay}]":  "needs a token",
 	} {
 		f := start(t, func(c *Config) {
-			if err := conf.Load(c, source(t, text+"\ntoken_keys: "+keys)); err != nil {
+			if err := conf.Load(c, source(t, text+"\ntoken_secrets: "+keys)); err != nil {
 				t.Fatal(err)
 			}
 		})

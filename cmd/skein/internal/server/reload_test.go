@@ -137,7 +137,7 @@ func (s socket) join(params string) {
 
 func TestOpenConnectionsFollowAReload(t *testing.T) {
 	const (
-		keys    = "token_keys: KEYS; check_origin: https://app.example; "
+		keys    = "token_secrets: KEYS; check_origin: https://app.example; "
 		common  = keys + "connect: open; "
 		public  = "join: open, push: relay"
 		private = "join: token, push: relay"
@@ -220,7 +220,7 @@ func TestOpenConnectionsFollowAReload(t *testing.T) {
 }
 
 func TestChannelsOfARemovedKeyNeedANewToken(t *testing.T) {
-	const rules = `token_keys: KEYS; connect: open; check_origin: off; namespaces: [{topics: "t:*", join: token, push: relay}]; token_grace: `
+	const rules = `token_secrets: KEYS; connect: open; check_origin: off; namespaces: [{topics: "t:*", join: token, push: relay}]; token_grace: `
 	f := startChanging(t, rules+"1h")
 	var sockets []socket
 	for _, secret := range []string{oldSecret, oldSecret, newSecret} {

@@ -96,7 +96,7 @@ func overStream(ctx context.Context, f *changing) (func() error, error) {
 // Clients of all transports come and go during reloads. The last one forbids their topic, also for joins in flight.
 func TestReloadsBesideTraffic(t *testing.T) {
 	const (
-		common = `token_keys: KEYS; connect: open; check_origin: off; sse: true; idle_timeout: 1h; ` +
+		common = `token_secrets: KEYS; connect: open; check_origin: off; sse: true; idle_timeout: 1h; ` +
 			`namespaces: [{topics: "t:ada", join: open, push: relay}, {topics: "t:*", `
 		visits = 24 // of each transport
 	)

@@ -10,7 +10,7 @@ import (
 
 func TestAReloadMakesAClaimVolatile(t *testing.T) {
 	t.Parallel()
-	const rules = `token_keys: KEYS; connect: open; check_origin: off; ` +
+	const rules = `token_secrets: KEYS; connect: open; check_origin: off; ` +
 		`namespaces: [{topics: "t:*", join: handler, push: relay, handler: HANDLER}]`
 	signer, err := token.NewSigner([]byte(oldSecret), "HS256")
 	if err != nil {

@@ -66,6 +66,7 @@ edge:
   token_volatile_claims: true
   presence_interval: true
   token_keys: true
+  token_secrets: true
   token_jwks: true
   token_jwks_refresh: true
   token_issuer: true

@@ -51,7 +51,8 @@ namespaces is missing. To close it, add the topics of your application, such as 
     {{- ` presence: {key: params.user_id, meta: ["meta.*", online_at]}}]}` }}`
   {{- end }}
 
-  {{- $hasKeys := or .SKEIN_TOKEN_JWKS (ne (.SKEIN_TOKEN_KEYS | default "[]") "[]") }}
+  {{- $hasSecrets := ne (.SKEIN_TOKEN_SECRETS | default "[]") "[]" }}
+  {{- $hasKeys := or $hasSecrets .SKEIN_TOKEN_JWKS (ne (.SKEIN_TOKEN_KEYS | default "[]") "[]") }}
   {{- if and (or $hasKeys .SKEIN_CONNECT_HANDLER) (not .SKEIN_CONNECT) (not (include "skein.mountsConnect" .)) }}
 connect is missing. To close it, add `connect: {{ empty .SKEIN_CONNECT_HANDLER | ternary "token" "handler" }}`.
     {{- " If guests may connect without a login, add `connect: open`" }}

@@ -12,8 +12,8 @@ import (
 func TokenKeyFindings(files []token.FileProblem) []*adminv1.Finding {
 	var all []*adminv1.Finding
 	for _, p := range files {
-		text := "a part of a token key file is no key: "
-		meaning := "Tokens that are signed with this part alone are rejected."
+		text := "a token key file has no keys: "
+		meaning := "Tokens that are signed with its previous keys are rejected."
 		if p.Rejected {
 			text = "a changed token key file is not in use: "
 			meaning = "Skein keeps the previous keys of the file. " +
