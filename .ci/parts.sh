@@ -161,7 +161,7 @@ part_messages() {
 
 part_upgrade() {
   local stored='^TestStoredHistoriesOpenWhole$|^TestKeysOfTheReleaseWork$|^TestConfigurationsOfTheReleaseLoad$'
-  local rolls='^TestUpgradeLosesNoMessage$|^TestFleetThatOmitsRulesUpgradesByTheSteps$'
+  local rolls='^TestUpgradeLosesNoMessage$|^TestDoctorsOfBothReleasesAgree$'
   quietly .ci/baselines
   suite -parallel 2 -run "$rolls|^TestNamesStay\$|$stored" ./tests/compat
 }

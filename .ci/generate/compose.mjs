@@ -36,16 +36,13 @@ const common = `SKEIN_CLUSTER SKEIN_LOG_LEVEL SKEIN_OTLP_ENDPOINT SKEIN_TRACE_CL
 // The SDK of OpenTelemetry logs an error if one of these is empty, so each has a file that is read only if it is set.
 const neverEmpty = { "-sampler": "OTEL_TRACES_SAMPLER", "-sampler-arg": "OTEL_TRACES_SAMPLER_ARG" };
 
-/** @type {Record<string, string[]>} Passed on for a rollback to 0.14.0, and so that none is lost in silence. */
-const removedOptions = { router: ["compatibility"], edge: ["compatibility", "filter_params"] };
-
 /** @type {(service: string) => string[]} */
 function ownVariables(service) {
   const sections = readFileSync("../helm/skein/files/options.yaml", "utf8").split(/^(?=\w)/m);
   const options = sections.find((text) => text.startsWith(`${service}:`))?.match(/(?<=^ {2})\w+/gm);
   if (!options) throw new Error(`the chart lists no options of ${service}`);
 
-  return [...new Set([...options, ...(removedOptions[service] ?? [])])]
+  return options
     .filter((option) => !setByFiles.some((pattern) => pattern.test(option)))
     .map((option) => `SKEIN_${option.toUpperCase()}`)
     .filter((variable) => !common.includes(variable))

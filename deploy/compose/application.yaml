@@ -4,7 +4,6 @@
 # This is backend.yaml without the example: it needs neither its image nor its public keys.
 
 x-rules: &rules
-  SKEIN_STRICT: "true" # only for a rollback to 0.14.0, whose handlers would otherwise not have to consent
   SKEIN_NAMESPACES: "" # if app.yaml has none, edges must fail instead of opening the topics of the demo
 
 services:

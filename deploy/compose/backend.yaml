@@ -12,7 +12,6 @@
 # such as http://backend:8000/skein, and it calls https://router:5002.
 
 x-namespaces: &namespaces
-  SKEIN_STRICT: "true" # only for a rollback to 0.14.0, whose handlers would otherwise not have to consent
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///backend:50051", presence: {key: handler}, history: {size: 1000}}
     - {topics: "demo:*", join: open, push: relay, history: {size: 1000}}

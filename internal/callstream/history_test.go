@@ -42,14 +42,11 @@ func (o *owner) ReadHistory(ctx context.Context, req *meshv1.ReadHistoryRequest)
 	return o.Read(ctx, req)
 }
 
-// startOwner starts a router, and lets it accept the stream. Without onStream, it is one of release 0.14.0.
-func (w *world) startOwner(onStream bool, serve func(context.Context, *Call, func()) error) *owner {
+// startOwner starts a router, and lets it accept the stream.
+func (w *world) startOwner(serve func(context.Context, *Call, func()) error) *owner {
 	o := &owner{handlers: &router{serve: serve, stopping: make(chan struct{})}}
 	o.message = &meshv1.Broadcast{Payload: make([]byte, 2*largeItem)}
-	calls := NewServer(o.handlers, telemetry.Nop())
-	if onStream {
-		calls.WithHistories(o)
-	}
+	calls := NewServer(o.handlers, telemetry.Nop()).WithHistories(o)
 
 	server, l := rpc.NewServer(telemetry.Nop(), slog.New(slog.DiscardHandler)), bufconn.Listen(64<<10)
 	meshv1.RegisterHandlerCallServiceServer(server, calls)
@@ -81,7 +78,7 @@ func (w *world) read(topic string) *meshv1.Broadcast {
 
 func TestReadsOfPositionsNeedNoUnaryCall(t *testing.T) {
 	eachCourier(t, func(t *testing.T, w *world) {
-		o := w.startOwner(true, nil)
+		o := w.startOwner(nil)
 		for range 10 {
 			if shared := w.read("t") == o.message; shared != w.inMemory {
 				t.Errorf("the edge shares the router's message: %t", shared)
@@ -100,7 +97,7 @@ func TestReadsOfPositionsNeedNoUnaryCall(t *testing.T) {
 func TestResultOfAHandlerDoesNotWaitForPages(t *testing.T) {
 	const pages = 64
 	eachCourier(t, func(t *testing.T, w *world) {
-		o := w.startOwner(true, nil)
+		o := w.startOwner(nil)
 		o.message.Payload = make([]byte, 1<<20)
 		w.perByte.Store(50) // all pages take more than 3 s
 
@@ -133,20 +130,10 @@ func TestResultOfAHandlerDoesNotWaitForPages(t *testing.T) {
 	})
 }
 
-func TestRouterOfThePreviousReleaseGetsUnaryReads(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		o := w.startOwner(false, nil)
-		w.read("t")
-		if n := o.unaries.Load(); n != 1 {
-			t.Errorf("got %d unary calls, want 1", n)
-		}
-	})
-}
-
 func TestRouterThatStopsStillServesItsHistories(t *testing.T) {
 	eachCourier(t, func(t *testing.T, w *world) {
 		finish := make(chan struct{})
-		o := w.startOwner(true, func(context.Context, *Call, func()) error {
+		o := w.startOwner(func(context.Context, *Call, func()) error {
 			<-finish
 			return nil
 		})

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/previous"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/rpc"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -97,9 +96,6 @@ func (o *outgoing) send() {
 		Namespace: o.Namespace.Topics, HandlerDigest: []byte(o.Namespace.digest),
 		PushKey:  []byte(o.Key),
 		WaitedUs: o.Waited.Microseconds(), Behind: int64(o.Behind),
-	}
-	if o.kind == Push {
-		previous.Push(m)
 	}
 	propagation.TraceContext{}.Inject(o.span, carrier{m})
 	o.stream.start(o, m)

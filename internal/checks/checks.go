@@ -65,7 +65,7 @@ func Named(name string) Class {
 	return Class{Name: name, Level: notice, Runbook: otherProblems}
 }
 
-// Of returns the most specific check of a finding that this release knows. 0.14.0 sends most notes under other names.
+// Of returns the most specific check of a finding that this release knows.
 func Of(f *adminv1.Finding) Class {
 	if specific := Named(f.GetSpecificCheck()); specific.Note {
 		return specific

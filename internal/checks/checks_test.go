@@ -10,11 +10,11 @@ import (
 
 func TestTheDoctorOfTheLastReleaseFailsForNoNote(t *testing.T) {
 	itsNotes := strings.Fields(`ambiguous-id claim-changes claim-missing clients-rejected doubtful-pattern
-doubtful-response doubtful-secret example-key forgotten-rule handler-queues handler-rejects-all
+doubtful-response doubtful-secret example-key handler-drops-calls handler-queues handler-rejects-all
 handler-results-dropped handler-saturated handler-sheds-load handler-slow
-history-wait-unchecked ignored-key limit-reached loose-consent moved-clients-away
-no-group-chosen outbox-unread process-paused second-server step-refuses telemetry-incomplete
-tokens-optional uneven-options unlisted-edge unused-trigger-altered waiting-group-used
+history-wait-unchecked ignored-key limit-reached moved-clients-away
+no-group-chosen outbox-unread process-paused refetch-rounds second-server step-refuses telemetry-incomplete
+uneven-options unlisted-edge unused-trigger-altered waiting-group-used
 weaker-rules`)
 	for _, c := range All() {
 		sent := Row{&c}.Finding(Details{})

@@ -107,10 +107,6 @@ var (
 	WeakerRules = note("weaker-rules", notice, 15*time.Second, "skeinrulesdiffer").
 			headline("Nothing has failed, but some processes allow what others forbid")
 
-	// Only a process of 0.14.0 without strict: true reports it. The operator is about to replace that process.
-	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#explicit-consent").
-			headline("Nothing has failed, but without strict: true, clients may get in by accident")
-
 	// Such a response is valid, and may be meant as it is.
 	DoubtfulResponse = note("doubtful-response", notice, 0, "handlers.md#responses").
 				headline("Nothing has failed, but a handler's response probably has another effect than intended")
@@ -121,7 +117,7 @@ var (
 
 	// The fleet is complete again, or has become smaller for good.
 	RefetchRounds = note("refetch-rounds", notice, 0, "troubleshooting.md#clients-refetch-after-a-machine-was-lost").
-			newSinceLastRelease().headline("Nothing is failing now, but a lost router still causes rounds of refetches")
+			headline("Nothing is failing now, but a lost router still causes rounds of refetches")
 
 	// The calls succeed in the end.
 	HandlerSlow = note("handler-slow", notice, 0, "reference/handler-calls.md#timeouts-and-retries")
@@ -137,7 +133,7 @@ var (
 
 	// The handler works, and a deployment of the app can cause this.
 	HandlerDropsCalls = note("handler-drops-calls", notice, 0,
-		"reference/handler-calls.md#dropped-calls").newSinceLastRelease().
+		"reference/handler-calls.md#dropped-calls").
 		headline("Nothing fails now, but a handler has closed connections without answering their pushes")
 
 	// Managed services forbid this check, and their users cannot change that.
@@ -196,15 +192,6 @@ var (
 		"reload.md#while-processes-have-different-settings")
 )
 
-// Only a process of 0.14.0 reports these, because it starts although its configuration omits a rule. They can go
-// when a fleet cannot have such a process any more.
-var (
-	EdgeWithoutRules = fault("edge-without-rules", trouble, 0, omittedRules)
-	EdgeOpen         = fault("edge-open", trouble, 0, omittedRules)
-	_                = note("forgotten-rule", notice, 0, omittedRules)
-	_                = note("tokens-optional", notice, 0, omittedRules)
-)
-
 const (
 	notice  = fleetv1.Level_LEVEL_NOTICE  // an operator should look at it, but not immediately
 	trouble = fleetv1.Level_LEVEL_TROUBLE // clients are affected, or will be soon
@@ -212,7 +199,6 @@ const (
 	otherProblems   = "problems-without-an-alert"
 	ignoredSettings = "troubleshooting.md#a-setting-has-no-effect"
 	alteredFunction = "reference/triggers.md#an-altered-function"
-	omittedRules    = "reference/namespaces.md#what-a-configuration-must-state"
 	chosenGroup     = "blue-green.md#which-group-serves"
 )
 

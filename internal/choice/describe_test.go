@@ -29,7 +29,6 @@ func TestStagesOfADeployment(t *testing.T) {
 		"a canary moves":        {canary, "PENDING", 7, 0, true, 9, "RUNNING green abort"},
 		"a canary watches":      {canary, "PENDING", 7, time.Minute, false, 9, "RUNNING blue abort"},
 		"its command is killed": {canary, "PENDING", 7, time.Hour, false, 9, "UNJUDGED blue abort"},
-		"a canary of 0.14.0":    {canary, "", 0, 0, false, 9, "UNJUDGED blue abort"},
 		"a canary has passed":   {canary, "PASSED", 7, time.Hour, false, 9, "PASSED blue resume abort"},
 		"a canary has failed":   {back, "FAILED", 7, 0, false, 9, "FAILED blue pause"},
 		"clients move":          {plain, "", 0, 0, false, 9, "RUNNING green pause abort"},

@@ -51,7 +51,7 @@ func entries(programs []Program) []*entry {
 	byName := map[string]*entry{}
 	for _, program := range programs {
 		for _, cfg := range program.Configs {
-			for _, o := range slices.DeleteFunc(options(cfg), (*option).isAlwaysOn) {
+			for _, o := range options(cfg) {
 				if byName[o.name] == nil {
 					byName[o.name] = &entry{name: o.name}
 					all = append(all, byName[o.name])

@@ -167,7 +167,7 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 		file = readFile(path, opts, src.Getenv)
 	}
 	values := file.given
-	problems = slices.Concat(problems, file.problems, src.removedVariables(opts))
+	problems = append(problems, file.problems...)
 
 	for _, o := range opts {
 		variable, text := src.lookup(o.name)

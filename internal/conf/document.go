@@ -18,7 +18,7 @@ func YAML(cfg Config) string {
 	undecided := func(o *option) bool { return o.mustBeStated() && !slices.Contains(given, o.name) }
 
 	var b strings.Builder
-	for i, o := range slices.DeleteFunc(options(cfg), (*option).isAlwaysOn) {
+	for i, o := range options(cfg) {
 		if i > 0 {
 			b.WriteByte('\n')
 		}

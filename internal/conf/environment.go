@@ -46,7 +46,6 @@ func (s Source) unknownVariables(opts []*option) []Warning {
 		case value == "":
 		case !ours:
 			warnings = append(warnings, misspelledOTel(variable)...)
-		case onlyForPreviousRelease(name):
 		case meant != "":
 			_, given := s.lookup(meant)
 			missing := given == "" && slices.Contains(own, meant)

@@ -142,9 +142,8 @@ func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 			r.problem(key, "%q takes a mapping with the keys %s", name, strings.Join(r.keysBelow(full), ", "))
 		case key.Tag == "!!merge":
 			r.problem(key, "merging with << is not supported; repeat the keys, or use an alias for a whole value")
-		case onlyForPreviousRelease(full):
-		case !known && r.others != nil && removal(full, snake) != "":
-			r.problem(key, "%q %s", name, removal(full, snake))
+		case !known && removal(full) != "":
+			r.problem(key, "%q %s", name, removal(full))
 		case !known:
 			suggestion := suggest("", strings.ToLower(full), r.names)
 			r.problem(key, "unknown key %q%s", shown+unknownKey(key.Value, suggestion != ""), suggestion)

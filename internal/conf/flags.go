@@ -18,7 +18,6 @@ func flags(opts []*option) *pflag.FlagSet {
 		f := fs.VarPF(o, o.name, "", o.usage)
 		f.Shorthand = o.tag.Get("short") // only for the help; sift replaces it
 		f.DefValue = o.shown()
-		f.Hidden = o.isAlwaysOn()
 		if o.Type() == "bool" {
 			f.NoOptDefVal = "true"
 		}
@@ -82,9 +81,8 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		switch {
 		case f != nil:
 			known = append(known, arg)
-		case onlyForPreviousRelease(name):
-		case removal(name, flagName) != "":
-			problems = append(problems, flagName(name)+" "+removal(name, flagName))
+		case removal(name) != "":
+			problems = append(problems, flagName(name)+" "+removal(name))
 		default:
 			problems = append(problems, fmt.Sprintf("unknown flag --%s%s", name, explainFlag(fs, name)))
 		}
@@ -148,7 +146,7 @@ func flagNames(fs *pflag.FlagSet) []string {
 	return names
 }
 
-// visible returns the flags without those that are [AlwaysOn].
+// visible returns the flags that are not hidden.
 func visible(fs *pflag.FlagSet) []*pflag.Flag {
 	var all []*pflag.Flag
 	fs.VisitAll(func(f *pflag.Flag) {

@@ -177,8 +177,6 @@ func (o *option) parse(text string) (reflect.Value, error) {
 		return parseTable(o, text)
 	case o.isList():
 		return o.parseList(text)
-	case o.isAlwaysOn():
-		return o.parseAlwaysOn(text)
 	}
 
 	fresh := reflect.New(o.field.Type()).Elem()

@@ -24,7 +24,7 @@ type Reference struct {
 // has with the same default and meaning. It links to the heading with the name of that program.
 func (r *Reference) Markdown(program string, cfg Config) string {
 	var b, below strings.Builder
-	own := slices.DeleteFunc(options(cfg), func(o *option) bool { return o.included || o.isAlwaysOn() })
+	own := slices.DeleteFunc(options(cfg), func(o *option) bool { return o.included })
 	for _, section := range sections(own, func(o *option) string { return o.name }) {
 		var rows strings.Builder
 		shared := map[string][]string{}

@@ -109,7 +109,7 @@ func Rules(cfg Config, content func(path string) string) map[string]string {
 	rules := map[string]string{}
 	for _, o := range options(cfg) {
 		switch {
-		case o.reload == "", o.isAlwaysOn():
+		case o.reload == "":
 		case o.isTable():
 			o.tableRules(rules, content)
 		default:

@@ -37,7 +37,6 @@ type typed struct {
 	Idle     time.Duration `conf:"idle-timeout"`
 	Pending  int           `conf:"max-pending-pushes"`
 	Compress bool          `conf:"compress"`
-	Strict   AlwaysOn      `conf:"strict" reload:"true" usage:"Remove it"`
 	Ratio    float64       `conf:"ratio"`
 	Names    []string      `conf:"names"`
 	Hosts    []string      `conf:"allowed-hosts"`
@@ -115,18 +114,6 @@ func TestListsKeepTheirItems(t *testing.T) {
 		"names: [&a x, *a]\n":          `names: ["x", "x"]`,
 		"allowed_hosts: ['a,b']\n":     `allowed_hosts: ["a", "b"]`,
 	})
-}
-
-func TestAnOptionOfThePreviousReleaseIsIgnored(t *testing.T) {
-	for _, in := range []string{
-		"filter_params: [pin]\nratio: 1\n", "spaces:\n- filter-params: [pin]\n",
-		"--filter-params=pin", "SKEIN_FILTER_PARAMS=pin",
-	} {
-		cfg, err := loadTyped(t, in)
-		if warnings := Warnings(cfg); err != nil || len(warnings) > 0 {
-			t.Errorf("%q: got %v and the warnings %v", in, err, warnings)
-		}
-	}
 }
 
 func TestMistakesAreNamed(t *testing.T) {

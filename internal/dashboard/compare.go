@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/choice"
-	"github.com/skein-mesh/skein/internal/previous"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -43,7 +42,6 @@ func (f Fleet) compare(ctx context.Context, request []byte) (comparison, error) 
 // comparisonOf fails if the options of a whole group are unknown, because the response then lists no true difference.
 func comparisonOf(resp *fleetv1.CompareOptionsResponse, edges []*fleetv1.Edge, groups ...string) (comparison, error) {
 	answers := func(id string) bool { return !slices.Contains(resp.GetUnanswered(), id) }
-	var compared []string
 	for _, group := range groups {
 		ids := lasting(edges, group)
 		switch {
@@ -52,16 +50,9 @@ func comparisonOf(resp *fleetv1.CompareOptionsResponse, edges []*fleetv1.Edge, g
 		case !slices.ContainsFunc(ids, answers):
 			return comparison{}, fmt.Errorf("the options are unknown, because no router reaches %s", strings.Join(ids, ", "))
 		}
-		compared = append(compared, ids...)
 	}
 
 	c := comparison{Options: resp.GetOptions()}
-	isOld := func(e *fleetv1.Edge) bool {
-		return slices.Contains(compared, e.GetId()) && previous.RunsOn(e)
-	}
-	if slices.ContainsFunc(edges, isOld) {
-		c.Omitted = append(c.Omitted, "That leaves out the options that need a restart, which edges of 0.14 do not report.")
-	}
 	if silent := resp.GetUnanswered(); len(silent) > 0 {
 		c.Omitted = append(c.Omitted, "That leaves out "+strings.Join(silent, ", ")+", which no router reaches.")
 	}

@@ -11,7 +11,6 @@ import (
 func TestAComparisonSaysWhatItDoesNotKnow(t *testing.T) {
 	edges := []*fleetv1.Edge{
 		{Id: "b1"}, {Id: "g1", Group: "green"}, {Id: "g2", Group: "green"},
-		{Id: "o1", Group: "old", Version: "0.14.0"},
 		{Id: "r1", Group: "red", State: fleetv1.EdgeState_EDGE_STATE_DRAINING},
 	}
 	for _, c := range []struct{ to, unanswered, want string }{
@@ -20,7 +19,6 @@ func TestAComparisonSaysWhatItDoesNotKnow(t *testing.T) {
 		{"green", "g1 g2", "unknown, because no router reaches g1, g2"},
 		{"green", "b1", "unknown, because no router reaches b1"},
 		{"red", "", "unknown, because group red has no edge that serves"},
-		{"old", "", "which edges of 0.14 do not report"},
 	} {
 		resp := &fleetv1.CompareOptionsResponse{Options: []string{"origins"}, Unanswered: strings.Fields(c.unanswered)}
 		got := fmt.Sprint(comparisonOf(resp, edges, "blue", c.to))

@@ -88,7 +88,7 @@ var betweenServices = map[string]string{ //nolint:gochecknoglobals // a constant
 
 // services finds the options of betweenServices for which no edge has the value of any router.
 func services(f Fleet) []Finding {
-	variants := variantsOf(f.rulesInEffect())
+	variants := variantsOf(f.Rules)
 	var all []Finding
 	for _, key := range keysOf(variants) {
 		meaning := betweenServices[key.text]

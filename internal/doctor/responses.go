@@ -162,7 +162,7 @@ func report(f *Fleet, id string, node *adminv1.NodeInfo) {
 		f.Refusals = append(f.Refusals, Refusals{Node: id, Reason: r.GetReason(), Count: r.GetCount(), Example: r.GetExample()})
 	}
 	f.off = append(f.off, node.GetRoutersOff()...)
-	for _, found := range slices.Concat(node.GetFindings(), node.GetNotes()) { // only 0.14.0 sends notes apart
+	for _, found := range node.GetFindings() {
 		f.Reports = append(f.Reports, Report{From: id, Finding: FindingOf(found)})
 	}
 }

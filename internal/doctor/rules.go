@@ -191,9 +191,8 @@ func mixedRules(f Fleet) []Finding {
 		"normal until all processes have reloaded, which takes up to two minutes in Kubernetes."
 
 	var all []Finding
-	rules := f.rulesInEffect()
-	weak := weaknesses(variantsOf(rules))
-	for _, c := range Compare(rules) {
+	weak := weaknesses(variantsOf(f.Rules))
+	for _, c := range Compare(f.Rules) {
 		if len(c.Keys) == 0 {
 			continue
 		}
@@ -212,10 +211,7 @@ func mixedRules(f Fleet) []Finding {
 	}
 
 	for _, w := range weak {
-		unreported := slices.ContainsFunc(w.ids, func(id string) bool { return !f.hasFound(id, checks.EdgeOpen) })
-		if unreported {
-			all = append(all, w.finding())
-		}
+		all = append(all, w.finding())
 	}
 	return all
 }

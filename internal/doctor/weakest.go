@@ -16,21 +16,6 @@ type weakness struct {
 	omitted bool // they are edges with the built-in namespaces, and their routers have rules
 }
 
-// hasFound reports whether a process has found a problem of this kind.
-func (f Fleet) hasFound(id string, check checks.Row) bool {
-	return slices.ContainsFunc(f.Reports, func(r Report) bool {
-		return r.From == id && string(r.Finding.Check) == check.Name()
-	})
-}
-
-// rulesInEffect omits the edges that stay unready for lack of rules. They allow nothing, and must not outvote
-// the edges that are right.
-func (f Fleet) rulesInEffect() []Rules {
-	return slices.DeleteFunc(slices.Clone(f.Rules), func(r Rules) bool {
-		return f.hasFound(r.ID, checks.EdgeWithoutRules)
-	})
-}
-
 // weaknesses compares each process with the others.
 func weaknesses(variants []*variant) []weakness {
 	rules := make([]namespace.Rules, len(variants))

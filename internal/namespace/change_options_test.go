@@ -41,26 +41,25 @@ func TestEachOptionDeclaresItsEffects(t *testing.T) {
 
 func TestEachOptionAloneCanBeTheRestrictionOfAFleet(t *testing.T) {
 	type ns = Namespace
-	const claims = "takes presence from claims"
 	for _, c := range []struct {
 		rules ns
-		want  string
+		want  bool
 	}{
-		{ns{Topics: "a:{sub}", Join: JoinToken}, "has join: token"},
-		{ns{Topics: "a:{sub}"}, "is bound to a claim"},
-		{ns{Push: PushDeny}, "has push: deny"},
-		{ns{Push: PushHandler}, "has push: handler"},
-		{ns{ClientEvents: []string{}}, "has client_events"},
-		{ns{Sender: "from"}, "has a sender"},
-		{ns{Handler: "chat:1"}, "has a handler"},
-		{ns{Presence: Presence{Key: "claims.sub"}}, claims},
-		{ns{Presence: Presence{Key: "params.id", Meta: []string{"claims.name"}}}, claims},
-		{ns{Push: PushRelayOthers, History: History{Size: 1}, Replay: 1, PushOnlyClients: true}, ""},
+		{ns{Topics: "a:{sub}", Join: JoinToken}, true},
+		{ns{Topics: "a:{sub}"}, true},
+		{ns{Push: PushDeny}, true},
+		{ns{Push: PushHandler}, true},
+		{ns{ClientEvents: []string{}}, true},
+		{ns{Sender: "from"}, true},
+		{ns{Handler: "chat:1"}, true},
+		{ns{Presence: Presence{Key: "claims.sub"}}, true},
+		{ns{Presence: Presence{Key: "params.id", Meta: []string{"claims.name"}}}, true},
+		{ns{Push: PushRelayOthers, History: History{Size: 1}, Replay: 1, PushOnlyClients: true}, false},
 	} {
 		c.rules.Join = cmp.Or(c.rules.Join, JoinOpen)
 		c.rules.Push = cmp.Or(c.rules.Push, PushRelay)
-		if got := restrictionOf(&c.rules); got != c.want {
-			t.Errorf("%+v: got %q, want %q", c.rules, got, c.want)
+		if got := restricts(&c.rules); got != c.want {
+			t.Errorf("%+v: got %t, want %t", c.rules, got, c.want)
 		}
 	}
 }

@@ -8,36 +8,12 @@ import (
 
 // This file finds the rules that keep clients out, and says what a process allows that lacks them.
 
-// Restriction describes one rule that requires a token or a handler, binds a claim or denies something. It
-// returns "" if there is none. A list that merely omits topics has no such rule: routers need only the
-// namespaces with a history or a handler.
-func Restriction(all []*Namespace) string {
-	for _, n := range all {
-		if rule := restrictionOf(n); rule != "" {
-			return fmt.Sprintf("the namespace %.200q %s", n.Topics, rule)
-		}
-	}
-	return ""
-}
-
-func restrictionOf(n *Namespace) string {
-	switch {
-	case n.Join != JoinOpen:
-		return "has join: " + string(n.Join)
-	case n.Bound():
-		return "is bound to a claim"
-	case !relays(n):
-		return "has push: " + string(n.Push)
-	case n.ClientEvents != nil:
-		return "has client_events"
-	case n.Sender != "":
-		return "has a sender"
-	case n.CallsHandler():
-		return "has a handler"
-	case n.Presence.UsesClaims():
-		return "takes presence from claims"
-	}
-	return ""
+// restricts reports whether a namespace requires a token or a handler, binds a claim or denies something. A list that
+// merely omits topics does not count: routers need only the namespaces with a history or a handler.
+func restricts(n *Namespace) bool {
+	limitsJoins := n.Join != JoinOpen || n.Bound()
+	limitsPushes := !relays(n) || n.ClientEvents != nil || n.Sender != ""
+	return limitsJoins || limitsPushes || n.CallsHandler() || n.Presence.UsesClaims()
 }
 
 // Summary is equal for lists with the same rules for access, and histories for the same topics. It omits the

@@ -46,12 +46,12 @@ func (r Rules) BuiltIn() bool {
 	return r.digests["namespaces"] == conf.Rules(new(DefaultSettings()), nil)["namespaces"]
 }
 
-// Restricts reports whether the namespaces are known to have a [Restriction], or the file keeps guests out.
+// Restricts reports whether the namespaces are known to keep clients out, or the file keeps guests out.
 func (r Rules) Restricts() bool {
 	if r.wantsLogin() {
 		return true
 	}
-	return r.namespaces != nil && Restriction(r.namespaces.All()) != ""
+	return r.namespaces != nil && slices.ContainsFunc(r.namespaces.All(), restricts)
 }
 
 func (r Rules) wantsLogin() bool { return r.digests[ConnectInFile] != "" }

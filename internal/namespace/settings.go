@@ -16,7 +16,6 @@ type Settings struct {
 	ConnectHandler string        `conf:"connect-handler" reload:"true" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051"`
 	ConnectTimeout time.Duration `conf:"connect-timeout" reload:"true" usage:"timeout for calls of connect-handler"`
 	TenantClaim    string        `conf:"tenant-claim" reload:"true" usage:"claim of the token, or else assign, that names the tenant of a client, such as org_id or app_metadata.org; tenants then take turns at a busy handler. Empty lets only users take turns. Set it for edges and routers"`
-	Strict         conf.AlwaysOn `conf:"strict" reload:"true" usage:"Remove this option. HTTP handlers must respond with a JSON object, such as {}, or with status 204, a join handler must reject with a rejection, and a connect handler must list the topics with join: token in the claim topics"`
 	Supabase       bool          `conf:"supabase" usage:"serve Supabase clients: adds the mount /realtime/v1, and gives the topics realtime:* the dialect supabase. These topics need a namespace. Set it for all processes"`
 
 	BackendEvents `reload:"true"`

@@ -259,15 +259,6 @@ func TestAFileWithoutNamespacesNamesItsEffect(t *testing.T) {
 	}
 }
 
-func TestRemovingStrictChangesNothing(t *testing.T) {
-	const first = "connect: token\n"
-	p := start(t, first+"strict: true\n")
-	write(t, p.path, first)
-	if got := p.node.Reload(t.Context(), "test"); got.GetProblem() != "" || len(got.GetChanged()) > 0 {
-		t.Errorf("got %v", got)
-	}
-}
-
 func TestAFileInBracesIsComplete(t *testing.T) {
 	const text = `{"namespaces": [{"topics": "a", "join": "token", "push": "deny"}], "connect": "token"}`
 	p := start(t, text)

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/skein-mesh/skein/internal/cluster"
-	"github.com/skein-mesh/skein/internal/previous"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/internal/session"
 )
@@ -60,7 +59,6 @@ const sessionGone = 410
 // disconnect closes the connections or channels that match all fields of the request.
 func (e calls) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 	result := &meshv1.Disconnected{}
-	previous.Disconnected(result)
 
 	c := what.GetConnection()
 	switch {

@@ -22,9 +22,7 @@ import (
 	"github.com/skein-mesh/skein/internal/descriptors"
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/grpccall"
-	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/internal/node"
-	"github.com/skein-mesh/skein/internal/previous"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/rpc"
 	"github.com/skein-mesh/skein/internal/solo"
@@ -152,13 +150,11 @@ func New(cfg Config, deps Deps) (*Router, error) {
 
 	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version,
 		Histories: options.HistoryRules, EdgeChanges: true, Site: cfg.Site}
-	previous.RouterHello(hello)
 	m := peers.New(x, peers.Config{
 		Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log,
 		Status: r.status, FailureTimeout: r.timeout,
 	})
 	edges := attach.New(x, hello, int(cfg.EdgeBytes), tel.Log)
-	edges.SetRestriction(namespace.Restriction(first.topics.All()))
 	if err := monitor.Observe(tel.Meter, x, edges, m); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}

@@ -69,7 +69,6 @@ func (r *Router) Reload(ctx context.Context, cfg Config) error {
 
 	before := r.settings.Swap(next)
 	r.exchange.SetHistories(next.topics.HistoryLimits(), cfg.historyRules(next.topics, r.deps.store != nil))
-	r.edges.SetRestriction(namespace.Restriction(next.topics.All()))
 	replaceKeys()
 
 	r.node.Share(sharedHistories, next.topics.HistoryTopics())

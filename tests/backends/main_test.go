@@ -67,9 +67,6 @@ func runOutside(m *testing.M) (code int, err error) {
 // docs/python-grpc.md.
 func buildDrivers() error {
 	page, err := os.ReadFile(filepath.Join(*release, "docs/python-grpc.md"))
-	if errors.Is(err, os.ErrNotExist) {
-		page, err = os.ReadFile(filepath.Join(*release, "docs/python.md")) // its name up to 0.14.0
-	}
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func checkBans(t *testing.T, f *fleet, api string, app *slowJoins) {
 			return c
 		}
 
-		for _, topic := range []string{"room:1", "room:*"} { // a router of 0.14.0 needs a flag for the prefix
+		for _, topic := range []string{"room:1", "room:*"} {
 			removed := join("/v1/channels/close", `{"user":"ada","topic":"`+topic+`"}`)
 			if pending {
 				expectFrame(t, removed, `"status":"ok"`)

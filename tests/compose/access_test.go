@@ -29,7 +29,7 @@ func TestOnlyTheUserStatesTheRulesOfAFolder(t *testing.T) {
 	})
 }
 
-// TestUpgradeOfAFolder runs a folder that init of 0.14.0 has created, which does not say whether it admits guests.
+// TestUpgradeOfAFolder runs a folder that init of the last release has created.
 func TestUpgradeOfAFolder(t *testing.T) {
 	t.Parallel()
 	released, err := exec.CommandContext(t.Context(), root+"/.ci/baselines").Output()
@@ -46,23 +46,13 @@ func TestUpgradeOfAFolder(t *testing.T) {
 	const replace = inFolder + "../skein/deploy/compose/replace --build"
 
 	m.useCheckout(t, strings.TrimSpace(string(released)), allPrograms...)
-	m.run(t, "deploy/compose/init ../fleet; "+inFolder+`sed -i /^SKEIN_CONNECT/d .env
-		docker compose build keys router presence edge chat
+	m.run(t, "deploy/compose/init ../fleet; "+inFolder+`docker compose build keys router presence edge chat
 		docker compose up -d --no-build`)
 	m.until(t, say)
 	before := m.inventory(t)
 
 	m.useCheckout(t, process.Root(), allPrograms...)
-	out, err := m.attempt(t.Context(), replace)
-	for _, want := range []string{"connect: token", "connect: open", "failed for: edge. No container has changed"} {
-		if err == nil || !strings.Contains(out, want) {
-			t.Fatalf("got %v and\n%s\nwant a failure with %q", err, out, want)
-		}
-	}
-	wantReplaced(t, before, m.inventory(t))
-	m.until(t, say)
-
-	m.run(t, "echo SKEIN_CONNECT=open >>../fleet/.env; "+replace+" router presence edge")
+	m.run(t, replace+" router presence edge")
 	wantReplaced(t, before, m.inventory(t), "router", "presence", "edge")
 	m.until(t, say)
 }

@@ -87,7 +87,7 @@ func writeSettings(t *testing.T, dir string) {
 	t.Helper()
 	variables := []string{
 		"OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_HEADERS", "OTEL_METRICS_EXPORTER", "OTEL_TRACES_SAMPLER",
-		"OTEL_TRACES_SAMPLER_ARG", "SKEIN_COMPATIBILITY", "SKEIN_FILTER_PARAMS",
+		"OTEL_TRACES_SAMPLER_ARG",
 	}
 	for _, options := range optionsOfServices(t) {
 		for option := range options {

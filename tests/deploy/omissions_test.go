@@ -73,8 +73,6 @@ func TestChartRefusesTheOmissionsThatTheProgramsRefuse(t *testing.T) {
 		{`supabase: true, namespaces: [{topics: "realtime:a", join: open, push: deny}]`, ""},
 		{`namespaces: [], http: "127.0.0.1:5002"`, "`api_keys: []`"},
 		{`namespaces: [], http: "127.0.0.1:5002", api_keys: []`, ""},
-		{`namespaces: [], strict: true`, ""},
-		{`namespaces: [], strict: false`, "strict"},
 	} {
 		file := "{" + c.settings + "}"
 		for source, got := range map[string]string{

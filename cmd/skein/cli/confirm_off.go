@@ -70,8 +70,6 @@ func confirmOff(ctx context.Context, api *command.Client, req *adminv1.ConfirmOf
 		switch code := status.Code(err); {
 		case code == codes.FailedPrecondition:
 			return offView{}, fmt.Errorf("%s has rejected the statement: %w", router.ID, command.Plain(err))
-		case code == codes.Unimplemented:
-			view.Problems = append(view.Problems, router.ID+" is too old for this command; repeat it after the upgrade.")
 		case err != nil:
 			view.Problems = append(view.Problems, fmt.Sprintf("%s: %v", router.ID, command.Plain(err)))
 		}

@@ -68,7 +68,7 @@ func TestConfirmOff(t *testing.T) {
 		{"a b", "--all", 0, "Confirmed as off: x, y. " + lastRound + "\nNo further round is scheduled."},
 		{"a b", "typo", 1, "No router misses \"typo\", so it causes no rounds.\nThe rounds go on for x, y."},
 		{"a b", "alive", 1, "a has rejected the statement: router alive still runs"},
-		{"a old", "x y", 1, "old is too old for this command"},
+		{"a old", "x y", 1, "old: this process does not support the call"},
 		{"a b", "x -o json", 0, `"ok": true`},
 		{"a", "", 2, "give either the ids"},
 		{"a", "x --all", 2, "give either the ids"},

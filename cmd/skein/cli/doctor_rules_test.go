@@ -168,17 +168,6 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 	checkVerdicts(t, "no edge has that file", withFile("r1", "e1", "e2"),
 		[]string{finding, "at e1, e2, anybody can connect, although the file of the routers has connect: token"})
 	checkVerdicts(t, "an edge has its own", withFile("r1", "e1"+private), []string{note, "the file of the routers"})
-
-	reporting := func(check doctor.Check, processes ...string) doctor.Fleet {
-		f := fleetWith(t, processes...)
-		f.Reports = []doctor.Report{{From: "e1", Finding: doctor.Finding{Check: check}}}
-		return f
-	}
-	r1, e2 := "r1"+private, "e2 --connect=token"+private
-	checkVerdicts(t, "an edge that stays unready", reporting("edge-without-rules", r1, "e1", e2), nil)
-	checkVerdicts(t, "an open edge that says so itself", reporting("edge-open", r1, "e1"), nil)
-	checkVerdicts(t, "an open edge beside another", reporting("edge-open", r1, "e1", e2),
-		[]string{finding, "At e1, anybody can connect"})
 }
 
 func TestDoctorNamesOptionsInWhichEdgesAndRoutersDiffer(t *testing.T) {
@@ -196,27 +185,6 @@ func TestDoctorNamesOptionsInWhichEdgesAndRoutersDiffer(t *testing.T) {
 		checkVerdicts(t, key+" at both", fleetWith(t, "e1"+flags[1], "r1"+flags[1]), nil)
 	}
 }
-
-func TestDoctorNeedsNoStrictBesideAProcessOf0140(t *testing.T) {
-	// released gives the first process the digest that 0.14.0 reports for its boolean option.
-	released := func(strict bool, processes ...string) doctor.Fleet {
-		f := fleetWith(t, processes...)
-		f.Rules[0].Digests["strict"] = conf.Rules(&releasedStrict{strict}, nil)["strict"]
-		return f
-	}
-
-	checkVerdicts(t, "only the line differs", fleetWith(t, "r1", "r2 --strict", "e1 --strict", "e2"), nil)
-	checkVerdicts(t, "a strict router", released(true, "r1", "r2", "r3 --strict", "e1"), nil)
-	checkVerdicts(t, "a strict edge", released(true, "e1", "e2", "e3 --strict", "r1"), nil)
-	checkVerdicts(t, "a lenient router", released(false, "r1", "r2", "r3"), nil)
-	checkVerdicts(t, "only lenient routers", released(false, "r1", "e1"), nil)
-}
-
-type releasedStrict struct {
-	Strict bool `conf:"strict" reload:"true"`
-}
-
-func (*releasedStrict) Validate() error { return nil }
 
 func TestOnlyPresenceWithoutASiteIsANote(t *testing.T) {
 	f := doctor.Fleet{

@@ -128,7 +128,7 @@ token_missing token_invalid token_unavailable api_key_invalid join_unmatched too
 checkpoint_limit successful_on refetch_after_ms max_fast_inline max-requests
 user_limit too_big rate_limited handler_unavailable handler_refused post_fork preload data-binary
 event-source-polyfill full-handler full-history full-http full-relay grpcio-tools
-certificate-rejected configuration-rejected reload-needed new-certs token-key-file loose-consent example-key go-chat export_failed
+certificate-rejected configuration-rejected reload-needed new-certs token-key-file example-key go-chat export_failed
 channel_ended channel_left connection_rejected join_rejected socket_closed
 claim-changes at_hash xms_ftd needs_restart plain-roundrobin
 build-arg connection_limit search_path grace_ms new-ca trace_id login_required allow-missing container_name network_mode

@@ -42,6 +42,12 @@ func (f *fakePlanner) Plan(context.Context, *fleetv1.PlanRequest) (*fleetv1.Plan
 	return &fleetv1.PlanResponse{Plan: f.plan, Gates: f.gates}, nil
 }
 
+func (*fakePlanner) CompareOptions(
+	context.Context, *fleetv1.CompareOptionsRequest,
+) (*fleetv1.CompareOptionsResponse, error) {
+	return &fleetv1.CompareOptionsResponse{}, nil
+}
+
 func (f *fakePlanner) Apply(context.Context, *fleetv1.ApplyRequest) (*fleetv1.ApplyResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"slices"
 
 	"google.golang.org/grpc"
 
@@ -24,7 +23,7 @@ func spanLosses(
 
 	var fleet doctor.Fleet
 	for i, resp := range responses {
-		for _, f := range slices.Concat(resp.GetNode().GetFindings(), resp.GetNode().GetNotes()) {
+		for _, f := range resp.GetNode().GetFindings() {
 			overflow := checks.Of(f).Name == checks.TelemetryIncomplete.Name() && f.GetSubject() == checks.SpanQueue
 			if overflow || f.GetCheck() == checks.SpansLost.Name() {
 				fleet.Reports = append(fleet.Reports, doctor.Report{From: all[i].ID, Finding: doctor.FindingOf(f)})

@@ -56,8 +56,7 @@ func Receive(l *Log, p *meshv1.HistoryPart, limits namespace.History, now time.T
 
 	for _, e := range p.GetEntries() {
 		l.last.Offset = e.GetOffset()
-		ageMs := max(e.GetAgeMs(), e.GetErasedAgeMs())
-		age := time.Duration(ageMs) * time.Millisecond //nolint:gosec // a router sends it
+		age := time.Duration(e.GetAgeMs()) * time.Millisecond //nolint:gosec // a router sends it
 		received := entry{e.GetBroadcast(), pushkey.Whole(e), now.Add(-age)}
 		l.add(received)
 

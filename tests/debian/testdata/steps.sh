@@ -158,11 +158,15 @@ purge_keeps_only_certificates() {
 }
 
 # Here, the keys are installed before the first start. The server runs beside the fleet, on other ports.
-# Its file omits rules, and the fleet has the one of that package, without namespaces.
+# The new release rejects its file, and a flag of the edge.
 last_release_runs() {
   userdel skein # a machine that has never had the new package
   apt install ./released.deb
-  echo 'namespaces: [{topics: "news:*"}]' >/etc/skein/skein.yaml
+  rm /etc/skein/admin.key
+  printf '%s\n' 'strict: true' 'api_keys: []' "$rules" >/etc/skein/skein.yaml
+  echo "$rules" >/etc/skein/fleet.yaml
+  printf '%s\n' '[Service]' ExecStart= 'ExecStart=/usr/bin/skein-edge --filter-params pin' \
+    >/run/systemd/system/skein-edge.service.d/flags.conf
   printf 'SKEIN_%s=127.0.0.1:%s\n' LISTEN 7000 ADMIN 7001 HTTP 7002 GRPC 7003 PRESENCE_GRPC 7004 DASHBOARD 7005 >>/etc/skein/skein.env
   # Unpacking a package on an emulated CPU pauses the server for seconds, which would close its channels.
   echo SKEIN_FAILURE_TIMEOUT=20s >>/etc/skein/skein.env
@@ -187,32 +191,30 @@ router_is_updated_alone() {
 
 pids() { for unit in skein "${fleet[@]}"; do pid "$unit"; done; }
 
-upgrade_with_omissions_restarts_nothing() {
+rejected_upgrade_restarts_nothing() {
   old_pids=$(pids)
   cp -a /etc/skein settings
   connect 7000
   join news:1
-  fails_with 'apt install ./skein-*-amd64.deb' -- 'cannot start skein.service' 'join: open' 'push: deny' 'api_keys: []' \
-    'cannot start skein-edge.service' 'namespaces: the list is missing' 'systemctl reload skein skein-edge' 'dpkg --configure skein'
+  fails_with 'apt install ./skein-*-amd64.deb' -- 'cannot start skein.service' '"strict" was removed' \
+    'cannot start skein-edge.service' 'filter-params was removed' 'systemctl reload skein skein-edge' 'dpkg --configure skein'
   cat output
   not grep -E 'skein-(router|presence)' output
   diff -r settings /etc/skein
   not compgen -G '/run/systemd/system/check-*'
   not compgen -G '/run/skein-check*'
 
-  not systemctl reload skein
   [ "$(pids)" = "$old_pids" ]
   [ "$(publishes 7002)" = 200 ]
   receive delivered
 }
 
-# The corrections are in a file that only root can read, in a variable, and in a flag of a drop-in.
+# The corrections are in a file that only root can read, in a variable, and in a drop-in.
 check_sees_what_the_unit_sees() {
   (umask 077 && echo the-key-of-the-backend >/etc/skein/app.key)
   echo "$rules" >/etc/skein/skein.yaml
   echo 'SKEIN_API_KEYS="[{name: app, file: /etc/skein/app.key, scopes: [publish]}]"' >>/etc/skein/skein.env
-  printf '%s\n' '[Service]' ExecStart= 'ExecStart=/usr/bin/skein-edge \' \
-    "  --namespaces '[{topics: \"news:*\", join: open, push: deny}]'" >/run/systemd/system/skein-edge.service.d/rules.conf
+  printf '%s\n' '[Service]' ExecStart= 'ExecStart=/usr/bin/skein-edge' >/run/systemd/system/skein-edge.service.d/flags.conf
   fails_with 'dpkg --configure skein' -- 'cannot start skein.service' 'app.key: permission denied'
   not grep skein-edge output
 
@@ -254,7 +256,7 @@ steps=(
   fleet_starts fleet_gets_keys_after_its_first_start fleet_reloads fleet_rotates_its_gossip_key fleet_survives_crashes
   purge_keeps_only_certificates
   last_release_runs router_is_updated_alone
-  upgrade_with_omissions_restarts_nothing check_sees_what_the_unit_sees corrected_upgrade_restarts_all
+  rejected_upgrade_restarts_nothing check_sees_what_the_unit_sees corrected_upgrade_restarts_all
   fleet_rotates_its_gossip_key removal_stops_all_and_keeps_the_keys
 )
 for step in "${steps[@]}"; do

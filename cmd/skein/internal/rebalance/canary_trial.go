@@ -83,7 +83,7 @@ func (t *trial) judge(v verdict, s snapshot) error {
 		return errors.New(v.reason())
 	}
 
-	if doubt := cmp.Or(t.doubtAboutEdges(s), v.doubt(), t.doubtAboutClients(v, s)); doubt != "" {
+	if doubt := cmp.Or(t.doubtAboutEdges(s), t.doubtAboutClients(v, s)); doubt != "" {
 		return fmt.Errorf("it could not tell whether %s works, because %s", t.to(), doubt)
 	}
 	return nil

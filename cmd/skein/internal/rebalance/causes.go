@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/previous"
 	"github.com/skein-mesh/skein/pkg/grant"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -62,26 +61,6 @@ var limits = map[cause][]string{ //nolint:gochecknoglobals // a constant table
 	{ofPushes, "push_denied"}:              {"namespaces", "push", "client_events"},
 	{ofPushes, "rate_limited"}:             {"pushes_per_second"},
 	{ofPushes, "overloaded"}:               {"max_pending_pushes", "handler_calls", "handler_wait_bytes", "uplink_bytes"},
-}
-
-// uncounted returns the limits that the clients of an edge may reach without a count in its report. Edges tell only
-// digests of their options, so nothing but the count of the old group tells a raised limit from a lowered one.
-func uncounted(e *fleetv1.Edge) []cause {
-	if !previous.RunsOn(e) {
-		return nil
-	}
-
-	causes := []cause{{ofPushes, "rate_limited"}, {ofPushes, "overloaded"}, {ofPushes, "push_denied"}}
-	if e.GetFull() {
-		causes = append(causes, cause{ofConnections, "full"})
-	}
-	return causes
-}
-
-// followsFromRule reports whether a changed rule for pushes explains a cause, without the count of the old group.
-func (c cause) followsFromRule(differing []string) bool {
-	isRule := func(key string) bool { return optionOf(key) == "push" || optionOf(key) == "client_events" }
-	return c.reason == "push_denied" && slices.ContainsFunc(differing, isRule)
 }
 
 // optionBehind returns the options of the new group that cause a failure, or "" if it does not count. differing has the

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/internal/previous"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -19,17 +18,15 @@ var errNoEdge = errors.New("one of the groups has no edge that serves")
 type comparison struct {
 	from, to string
 
-	options     []string
-	unanswered  []string // the edges whose options are not included
-	known       bool
-	partial     bool  // an edge reports only its reloadable options
-	unsupported bool  // by presence
-	problem     error // why the options are not known yet
+	options    []string
+	unanswered []string // the edges whose options are not included
+	known      bool
+	problem    error // why the options are not known yet
 }
 
 // update asks presence for the options, unless they are known. The edges of s must have their names.
 func (c *comparison) update(ctx context.Context, fleet command.Fleet, s snapshot) {
-	if c.known || c.unsupported {
+	if c.known {
 		return
 	}
 
@@ -42,8 +39,6 @@ func (c *comparison) update(ctx context.Context, fleet command.Fleet, s snapshot
 	resp, err := fleet.CompareOptions(ctx, req)
 	answers := func(id string) bool { return !slices.Contains(resp.GetUnanswered(), id) }
 	switch {
-	case errors.Is(err, command.ErrUnsupported):
-		c.unsupported, c.problem = true, errors.New("presence is older than 0.15.0")
 	case err != nil:
 		c.problem = err
 	case !slices.ContainsFunc(req.GetFrom(), answers) || !slices.ContainsFunc(req.GetTo(), answers):
@@ -51,13 +46,12 @@ func (c *comparison) update(ctx context.Context, fleet command.Fleet, s snapshot
 	default:
 		c.options, c.unanswered = resp.GetOptions(), resp.GetUnanswered()
 		c.known, c.problem = true, nil
-		c.partial = slices.ContainsFunc(s.of(c.from), previous.RunsOn) || slices.ContainsFunc(s.of(c.to), previous.RunsOn)
 	}
 }
 
 // unreached returns the error of a comparison that should have been possible, or nil.
 func (c *comparison) unreached() error {
-	if c.known || c.unsupported || errors.Is(c.problem, errNoEdge) {
+	if c.known || errors.Is(c.problem, errNoEdge) {
 		return nil
 	}
 	return c.problem
@@ -68,7 +62,7 @@ func (c *comparison) prepare(ctx context.Context, fleet command.Fleet, s snapsho
 	c.update(ctx, fleet, s)
 
 	// Presence has the better error for an old group without edges.
-	if c.known || c.unsupported || len(s.of(c.from)) == 0 {
+	if c.known || len(s.of(c.from)) == 0 {
 		return ""
 	}
 	return "the options of the groups are unknown: " + c.problem.Error()
@@ -97,9 +91,6 @@ func (c *comparison) lines() []string {
 	}
 	for _, key := range c.options {
 		lines = append(lines, "  "+key)
-	}
-	if c.partial {
-		lines = append(lines, "That leaves out the options that need a restart, which edges of 0.14 do not report.")
 	}
 	if len(c.unanswered) > 0 {
 		lines = append(lines, "That leaves out "+strings.Join(c.unanswered, ", ")+", which no router reaches.")

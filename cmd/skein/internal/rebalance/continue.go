@@ -53,9 +53,7 @@ func (r rolloutRun) proceed(ctx context.Context, wanted *fleetv1.Rollout) error 
 func checkContinue(state *fleetv1.RolloutState, o *fleetv1.Overrides, wanted *fleetv1.Rollout) error {
 	const unchanged = "; nothing has changed, so keep the edges of "
 	sameGroups := state.GetFrom() == wanted.GetFrom() && state.GetTo() == wanted.GetTo()
-
-	// Presence before 0.15.0 stores no verdict, not even a pending one.
-	lacksVerdict := state.GetCanary() && o.GetVerdict().GetResult() == fleetv1.VerdictResult_VERDICT_RESULT_PENDING
+	lacksVerdict := state.GetCanary() && state.GetStage() != fleetv1.RolloutStage_ROLLOUT_STAGE_PASSED
 
 	switch {
 	case !sameGroups:

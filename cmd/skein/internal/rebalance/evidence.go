@@ -21,10 +21,8 @@ type evidence struct {
 	early       map[cause]int64 // the failures of both groups until then
 	earlyPeriod time.Duration
 
-	differing    []string       // the options in which the groups differ, as far as they are known
-	uncompared   bool           // presence is too old to know them
-	mostChannels int64          // that the target has had at once
-	uncounted    map[cause]bool // that the source may have had without reporting them
+	differing    []string // the options in which the groups differ, as far as they are known
+	mostChannels int64    // that the target has had at once
 	audience     audience
 
 	moved, returned int64     // returned is the part of moved that accepted connections can explain
@@ -57,7 +55,6 @@ func newEvidence(stored *fleetv1.Overrides, before snapshot) *evidence {
 	v := &evidence{
 		from: r.GetFrom(), to: r.GetTo(), established: !choice.Of(stored).GetAbortable(),
 		began: before.at, now: before.at, active: before.at, processes: map[processID]*process{},
-		uncounted: map[cause]bool{},
 	}
 	v.note(before)
 	return v
@@ -70,7 +67,7 @@ func uptime(e *fleetv1.Edge) time.Duration {
 // note processes a snapshot.
 func (v *evidence) note(s snapshot) {
 	elapsed := s.at.Sub(v.now)
-	v.now, v.differing, v.uncompared = s.at, s.differing, s.uncompared
+	v.now, v.differing = s.at, s.differing
 
 	listed := map[processID]bool{}
 	for _, e := range s.edges {
@@ -83,9 +80,6 @@ func (v *evidence) note(s snapshot) {
 			}
 		}
 		v.processes[id].last, v.processes[id].missed = e, time.Time{}
-		for _, c := range uncounted(e) {
-			v.uncounted[c] = v.uncounted[c] || e.GetGroup() == v.from
-		}
 	}
 
 	// A presence instance that has just started lacks the reports of healthy edges too.

@@ -32,6 +32,12 @@ func (fixedPlanner) List(context.Context, *fleetv1.ListRequest) (*fleetv1.ListRe
 	return &fleetv1.ListResponse{Fleet: &fleetv1.Fleet{Edges: begun()}}, nil
 }
 
+func (fixedPlanner) CompareOptions(
+	context.Context, *fleetv1.CompareOptionsRequest,
+) (*fleetv1.CompareOptionsResponse, error) {
+	return &fleetv1.CompareOptionsResponse{}, nil
+}
+
 func begun() []*fleetv1.Edge {
 	return []*fleetv1.Edge{
 		{Id: "b1", Group: "blue", State: fleetv1.EdgeState_EDGE_STATE_READY, Connections: 990, Moved: 10},

@@ -47,11 +47,6 @@ func (v verdict) stored(r *fleetv1.Rollout, err error) *fleetv1.Verdict {
 	return result
 }
 
-// isUnknownChange reports whether presence is older than 0.15.0, and so has not understood a request.
-func isUnknownChange(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "the request contains no change")
-}
-
 // persist repeats calls until they succeed, or another presence instance has had time to be elected.
 func (r rolloutRun) persist(ctx context.Context, calls func(context.Context, command.Fleet) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxTimeouts*r.api.Timeout)
@@ -70,7 +65,7 @@ func (r rolloutRun) recordPass(ctx context.Context, t *trial) error {
 	changed := false
 	err := r.persist(ctx, func(ctx context.Context, c command.Fleet) error {
 		_, err := c.Override(ctx, req)
-		if err == nil || isUnknownChange(err) {
+		if err == nil {
 			return nil
 		}
 
@@ -106,7 +101,7 @@ func (r rolloutRun) record(ctx context.Context, w *watch, result error) error {
 	var reversed error
 	err := r.api.WithFleet(ctx, func(c command.Fleet) error {
 		_, err := c.Override(ctx, req)
-		if err == nil || isUnknownChange(err) {
+		if err == nil {
 			return nil
 		}
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/cluster"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -36,18 +35,5 @@ func retireCommand(out *output.Printer, api *command.Client) *cobra.Command {
 func retire(ctx context.Context, out *output.Printer, c command.Fleet, group string) error {
 	done := fmt.Sprintf("You can remove the edges of %s.", group)
 	req := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Retire{Retire: group}}
-	err := override(ctx, out, c, req, done)
-	if !isUnknownChange(err) {
-		return err
-	}
-
-	s, err := takeSnapshot(ctx, c)
-	if err == nil {
-		err = choice.CheckRetire(s.status.GetOverrides(), s.edges, group)
-	}
-	if err != nil {
-		return err
-	}
-	out.Note("Presence is older than 0.15.0, so it still accepts an abort.")
-	return out.Print(newOverrides(s.status.GetOverrides()), done)
+	return override(ctx, out, c, req, done)
 }

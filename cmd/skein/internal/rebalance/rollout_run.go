@@ -47,9 +47,8 @@ type snapshot struct {
 	unheard []*fleetv1.UnheardEdge
 	status  *fleetv1.Status // read after the edges, so that they show no move that it does not announce
 
-	differing  []string // the options in which the groups of the rollout differ, as far as they are known
-	uncompared bool     // presence is too old to know them
-	unreached  error    // why presence could not ask the edges for them
+	differing []string // the options in which the groups of the rollout differ, as far as they are known
+	unreached error    // why presence could not ask the edges for them
 }
 
 func takeSnapshot(ctx context.Context, c command.Fleet) (snapshot, error) {
@@ -119,7 +118,7 @@ func (r rolloutRun) wait(ctx context.Context, goesOn string, next func(snapshot)
 		if r.comparison != nil {
 			s.name(s.status.GetOverrides())
 			r.comparison.update(ctx, c, s)
-			s.differing, s.uncompared = r.comparison.options, r.comparison.unsupported
+			s.differing = r.comparison.options
 			s.unreached = r.comparison.unreached()
 		}
 		return next(s), nil

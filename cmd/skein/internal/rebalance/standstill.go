@@ -51,7 +51,7 @@ func (w *standstill) check(s snapshot, edges []*fleetv1.Edge) error {
 	for _, g := range s.status.GetGates() {
 		gates = append(gates, g.GetReason())
 	}
-	const unknown = "the edges give no reason, and those before 0.15.0 move no client that always has pending requests"
+	const unknown = "the edges give no reason"
 	return fmt.Errorf("no client has moved for %s: %s. The moves continue when they can; see: skein rebalance status",
 		waited.Round(time.Second), cmp.Or(holdup(edges), strings.Join(gates, "; "), unknown))
 }

@@ -21,11 +21,11 @@ func TestWaitForTheNextMoveEnds(t *testing.T) {
 			func(s snapshot) { s.status.Gates = []*fleetv1.Gate{{Name: "weights", Reason: "nobody reads"}} },
 			5 * time.Minute, "nobody reads",
 		},
-		"an old edge": {func(snapshot) {}, 5 * time.Minute, "before 0.15.0"},
-		"a low rate":  {func(s snapshot) { s.status.Overrides.Rollout.Rate = 1.0 / 512 }, 1024 * time.Second, "17m4s"},
-		"slow moves":  {func(s snapshot) { s.edges[0].Moved = uint64(s.at.Unix() / 240) }, never, ""},
-		"a pause":     {func(s snapshot) { s.status.Overrides.Rollout.Paused = true }, never, ""},
-		"a drain":     {func(s snapshot) { s.edges[0].State = fleetv1.EdgeState_EDGE_STATE_DRAINING }, never, ""},
+		"no reason":  {func(snapshot) {}, 5 * time.Minute, "the edges give no reason"},
+		"a low rate": {func(s snapshot) { s.status.Overrides.Rollout.Rate = 1.0 / 512 }, 1024 * time.Second, "17m4s"},
+		"slow moves": {func(s snapshot) { s.edges[0].Moved = uint64(s.at.Unix() / 240) }, never, ""},
+		"a pause":    {func(s snapshot) { s.status.Overrides.Rollout.Paused = true }, never, ""},
+		"a drain":    {func(s snapshot) { s.edges[0].State = fleetv1.EdgeState_EDGE_STATE_DRAINING }, never, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			look := func(after time.Duration) snapshot {

@@ -10,9 +10,7 @@ import (
 
 // busyFleet has a blue with 10,000 clients, which closes ten of them and delays a hundred pushes every second.
 type busyFleet struct {
-	differing string // or "" if presence cannot compare the options
-	released  bool   // blue runs 0.14.0
-	full      bool   // and says so
+	differing string
 	moved     uint64
 	green     func(second uint64) *fleetv1.Edge
 }
@@ -21,11 +19,8 @@ type busyFleet struct {
 func (f busyFleet) judge(canary bool) string {
 	look := func(second uint64) snapshot {
 		age := 3600 + second
-		blue := &fleetv1.Edge{Id: "b1", Group: "blue", Connections: 10_000, UptimeMs: age * 1000, Full: f.full}
+		blue := &fleetv1.Edge{Id: "b1", Group: "blue", Connections: 10_000, UptimeMs: age * 1000}
 		blue.Activity = &fleetv1.Activity{Closed: counts("too_big", 10*age), FailedPushes: counts("rate_limited", 100*age)}
-		if f.released {
-			blue.Version, blue.Activity.FailedPushes = "0.14.0", nil
-		}
 
 		green := &fleetv1.Edge{}
 		if second >= 5 {
@@ -34,7 +29,6 @@ func (f busyFleet) judge(canary bool) string {
 		green.Id, green.Group, green.UptimeMs, green.Channels = "g1", "green", age*1000, green.GetConnections()
 		return snapshot{
 			at: time.Unix(int64(age), 0), edges: []*fleetv1.Edge{blue, green}, differing: strings.Fields(f.differing),
-			uncompared: f.differing == "",
 		}
 	}
 
@@ -50,7 +44,7 @@ func (f busyFleet) judge(canary bool) string {
 	if got.failed() {
 		return got.reason()
 	}
-	return got.doubt()
+	return ""
 }
 
 // closing is a green that closes some of its clients after 3 s. Meanwhile it gets clients that blue closes as well,
@@ -89,23 +83,16 @@ func TestCanaryBesideABusyGroup(t *testing.T) {
 		fleet busyFleet
 		want  string // empty for a pass
 	}{
-		"it closes everybody":         {busyFleet{differing: frame, green: closing(20, 20, 0)}, closes},
-		"it closes most":              {busyFleet{differing: frame, green: closing(20, 14, 0)}, closes},
-		"it closes most visitors":     {busyFleet{differing: frame, green: closing(320, 290, 0)}, closes},
-		"it closes misbehaving too":   {busyFleet{differing: frame, green: closing(20, 20, 5)}, closes},
-		"it closes only misbehaving":  {busyFleet{differing: frame, green: closing(20, 0, 20)}, ""},
-		"a moved client misbehaves":   {busyFleet{differing: frame, green: closing(19, 0, 1)}, ""},
-		"and most tabs are hidden":    {busyFleet{differing: frame, green: closing(3, 0, 1)}, ""},
-		"it delays everybody":         {busyFleet{differing: rate, green: delaying(20, 20)}, fails},
-		"it delays one client":        {busyFleet{differing: rate, green: delaying(1, 100)}, ""},
-		"0.14.0, a small frame":       {busyFleet{differing: frame, released: true, green: closing(20, 20, 0)}, closes},
-		"0.14.0, all are delayed":     {busyFleet{differing: rate, released: true, green: delaying(20, 20)}, "the same "},
-		"0.14.0, one is delayed":      {busyFleet{differing: rate, released: true, green: delaying(1, 100)}, ""},
-		"0.14.0, the same rate":       {busyFleet{differing: frame, released: true, green: delaying(20, 20)}, ""},
-		"0.14.0, too little room":     {busyFleet{differing: room, released: true, green: refusing}, "rejects its"},
-		"0.14.0, both are full":       {busyFleet{differing: room, released: true, full: true, green: refusing}, "the same "},
-		"old presence, all closed":    {busyFleet{released: true, green: closing(20, 20, 0)}, "upgrade presence"},
-		"old presence, one is closed": {busyFleet{released: true, green: closing(19, 0, 1)}, ""},
+		"it closes everybody":        {busyFleet{differing: frame, green: closing(20, 20, 0)}, closes},
+		"it closes most":             {busyFleet{differing: frame, green: closing(20, 14, 0)}, closes},
+		"it closes most visitors":    {busyFleet{differing: frame, green: closing(320, 290, 0)}, closes},
+		"it closes misbehaving too":  {busyFleet{differing: frame, green: closing(20, 20, 5)}, closes},
+		"it closes only misbehaving": {busyFleet{differing: frame, green: closing(20, 0, 20)}, ""},
+		"a moved client misbehaves":  {busyFleet{differing: frame, green: closing(19, 0, 1)}, ""},
+		"and most tabs are hidden":   {busyFleet{differing: frame, green: closing(3, 0, 1)}, ""},
+		"it delays everybody":        {busyFleet{differing: rate, green: delaying(20, 20)}, fails},
+		"it has too little room":     {busyFleet{differing: room, green: refusing}, "rejects its"},
+		"it delays one client":       {busyFleet{differing: rate, green: delaying(1, 100)}, ""},
 	} {
 		c.fleet.moved = 20
 		if got := c.fleet.judge(true); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

@@ -2,7 +2,6 @@ package rebalance
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -47,8 +46,7 @@ type failure struct {
 	Usual  int64  `json:"usual"`            // so many would be normal in the old group too
 	Option string `json:"option,omitempty"` // missing if the reason does not count
 
-	unknown  string // why nobody knows whether the failures should count, and the remedy
-	hitsMost bool   // of the clients of a canary
+	hitsMost bool // of the clients of a canary
 }
 
 // verdict judges the new group. For a canary, the clients that it had before, such as testers, do not speak for it.
@@ -94,24 +92,11 @@ func (v *evidence) compare(target tally, canary bool) verdict {
 		if count := target.failures[c]; count > 0 {
 			f := failure{Kind: c.kind, Reason: c.reason, Count: count, hitsMost: canary && v.audience.isMostlyHit(target, c)}
 			f.Usual = v.usualCount(source, c, f.hitsMost)
-			f.Option, f.unknown = v.blame(source, c)
+			f.Option = c.optionBehind(v.differing)
 			result.Failures = append(result.Failures, f)
 		}
 	}
 	return result
-}
-
-// blame returns the options that make a cause count, or else why 0.14.0 leaves that open, if it does.
-func (v *evidence) blame(source tally, c cause) (option, unknown string) {
-	option = c.optionBehind(v.differing)
-	lacksUsual := v.uncounted[c] && source.allFailures[c] == 0 && !c.followsFromRule(v.differing)
-	switch {
-	case v.uncompared && c.kind == ofCloses:
-		return "", "the options are not compared; upgrade presence first"
-	case option != "" && lacksUsual:
-		return "", fmt.Sprintf("%s runs 0.14, which does not report that; give both groups the same %s first", v.from, option)
-	}
-	return option, ""
 }
 
 // usualCount estimates how many failures the old group would have had by now. Forgotten pages try again at a steady
@@ -172,16 +157,6 @@ func (v verdict) failed() bool {
 		harm -= rejected
 	}
 	return harm >= v.served() && (!v.idle || harm > fewRejections)
-}
-
-// doubt returns why a canary cannot judge a failure that hits most of its clients, or "".
-func (v verdict) doubt() string {
-	for _, f := range v.Failures {
-		if f.unknown != "" && f.hitsMost {
-			return fmt.Sprintf("most of its clients fail with %s, and %s", f.Reason, f.unknown)
-		}
-	}
-	return ""
 }
 
 // isSuspect reports whether the new group would fail without the excuses of a plain rollout.

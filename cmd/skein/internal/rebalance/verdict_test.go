@@ -131,18 +131,16 @@ func TestRaisedLimitFailsNoGroup(t *testing.T) {
 	denied := &fleetv1.Activity{FailedPushes: counts("push_denied", 30)}
 
 	for name, c := range map[string]struct {
-		version     string
 		blue, green *fleetv1.Activity
 		failed      bool
 	}{
-		"blue cannot report its count": {"0.14.0+1a2b3c4d", nil, limited(30), false},
-		"blue delays more":             {"0.15.0", limited(600), limited(30), false},
-		"blue delays none":             {"0.15.0", nil, limited(30), true},
-		"a rule is no limit":           {"0.14.0", nil, denied, true},
+		"blue delays more":   {limited(600), limited(30), false},
+		"blue delays none":   {nil, limited(30), true},
+		"a rule is no limit": {nil, denied, true},
 	} {
 		look := func(seconds int64, moved uint64, activity *fleetv1.Activity) snapshot {
 			edges := []*fleetv1.Edge{
-				{Id: "b1", Group: "blue", Version: c.version, Moved: moved, UptimeMs: 60_000, Activity: c.blue},
+				{Id: "b1", Group: "blue", Moved: moved, UptimeMs: 60_000, Activity: c.blue},
 				{Id: "g1", Group: "green", Opened: moved, Channels: moved, UptimeMs: 60_000, Activity: activity},
 			}
 			return snapshot{at: time.Unix(seconds, 0), edges: edges, differing: []string{"push", "pushes_per_second"}}
@@ -169,15 +167,6 @@ func TestPlainRolloutChangesNamespacesOnPurpose(t *testing.T) {
 
 	if showsLate([]string{`namespaces["feed:*"]`}) || !showsLate([]string{`namespaces["feed:*"].push`}) {
 		t.Error("want a longer watch for a changed rule, but none for a removed namespace")
-	}
-
-	denying := func(second uint64) *fleetv1.Edge {
-		activity := &fleetv1.Activity{FailedPushes: counts("push_denied", second)}
-		return &fleetv1.Edge{Opened: 20, Connections: 20, Activity: activity}
-	}
-	fleet := busyFleet{differing: `namespaces["feed:*"]`, released: true, moved: 20, green: denying}
-	if got := fleet.judge(false); got != "" {
-		t.Errorf("a further namespace, and pushes that 0.14.0 has denied too: got %q", got)
 	}
 }
 

@@ -51,8 +51,6 @@ func (v verdict) details() []string {
 	for _, f := range v.Failures {
 		line := fmt.Sprintf("%s %s with %s", v.to, f.deed(), f.Reason)
 		switch {
-		case f.unknown != "":
-			line += ", which cannot be judged, because " + f.unknown + "."
 		case f.Option == "":
 			line += ", which does not count, because it depends on the clients, the load or your handlers."
 		case f.Count <= f.Usual:

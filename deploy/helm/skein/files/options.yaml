@@ -79,7 +79,6 @@ edge:
   connect_handler: true
   connect_timeout: true
   tenant_claim: true
-  strict: true
   supabase: false
   events_handler: true
   events_grace: true
@@ -133,7 +132,6 @@ router:
   connect_handler: true
   connect_timeout: true
   tenant_claim: true
-  strict: true
   supabase: true
   events_handler: true
   events_grace: true

@@ -114,8 +114,4 @@ supabase has no namespace. To close it, add `{topics: "realtime:*", join: token,
   {{- " If every client may read and write all public channels, add" }}
   {{- " `{topics: \"realtime:*\", join: open, push: relay}`" }}
 {{- end }}
-
-{{- if has (.SKEIN_STRICT | default "" | lower) (list "false" "f" "0" "no" "n" "off") }}
-strict cannot be turned off, because handlers must always consent explicitly. Remove it
-{{- end }}
 {{- end }}

@@ -20,7 +20,6 @@ const batchBytes = 256 << 10
 type poller struct {
 	wake   chan struct{} // capacity one; signals that the send queue or the session may have changed
 	secret secret        // of the request, with its receipt
-	renews bool          // the response can change the client's token
 }
 
 // batch is the latest response with messages, until a poll with another receipt confirms it.
@@ -31,8 +30,8 @@ type batch struct {
 
 // poll waits for messages, for at most the window. It ends without messages when ctx
 // ends or when a later poll replaces it.
-func (c *Conn) poll(ctx context.Context, key secret, renews bool) *meshv1.PollResponse {
-	p := &poller{wake: make(chan struct{}, 1), secret: key, renews: renews}
+func (c *Conn) poll(ctx context.Context, key secret) *meshv1.PollResponse {
+	p := &poller{wake: make(chan struct{}, 1), secret: key}
 	c.core.Mu.Lock()
 	c.wake()
 	c.poller.Store(p)
@@ -88,13 +87,10 @@ func (c *Conn) tryRespond(p *poller) *meshv1.PollResponse {
 // a receipt is never a repetition, because some clients keep their first token. The caller
 // holds core.Mu.
 func (c *Conn) respond(p *poller, messages []*meshv1.PollMessage) *meshv1.PollResponse {
-	response := &meshv1.PollResponse{Status: http.StatusOK, Messages: messages}
+	response := &meshv1.PollResponse{Status: http.StatusOK, Messages: messages, Session: p.secret.next().String()}
 	c.unconfirmed = nil
-	if p.renews {
-		response.Session = p.secret.next().String()
-		if p.secret != c.secret {
-			c.unconfirmed = &batch{p.secret, messages}
-		}
+	if p.secret != c.secret {
+		c.unconfirmed = &batch{p.secret, messages}
 	}
 	return response
 }

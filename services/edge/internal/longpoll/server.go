@@ -111,7 +111,7 @@ func (s *Server) serve(ctx context.Context, key secret, req *meshv1.PollRequest)
 	case req.GetPublish():
 		return c.publish(ctx, req.GetMessages())
 	}
-	return c.poll(ctx, key, req.GetRenews())
+	return c.poll(ctx, key)
 }
 
 // session returns a session of a mount, or nil if it does not exist.

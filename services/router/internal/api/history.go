@@ -73,9 +73,8 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 		return resp, nil
 	}
 
-	entries := page.entries[:min(len(page.entries), int(size))] // an owner before 0.15.0 ignores the limit
-
 	// A store itself limits the latest messages, and omits the oldest ones.
+	entries := page.entries
 	if since.Epoch != 0 {
 		entries = withinPageBytes(entries)
 	}

@@ -55,8 +55,7 @@ type Server struct {
 	log        *slog.Logger
 	groups     Groups // may be nil
 
-	restriction atomic.Pointer[meshv1.Restriction]
-	overrides   choice.Latest // of operators, which the router only passes from edge to edge
+	overrides choice.Latest // of operators, which the router only passes from edge to edge
 
 	attaching sync.Mutex // makes the exchange and streams agree on the current stream of an edge
 
@@ -92,12 +91,6 @@ type Groups interface {
 // ReportTo sets the receiver of these events. Call it before s serves.
 func (s *Server) ReportTo(groups Groups) { s.groups = groups }
 
-// SetRestriction replaces the rule that edges receive, see [meshv1.Restriction]. It describes how the namespaces of
-// this router keep clients out, so that a new edge without namespaces of its own does not admit them.
-//
-// Only an edge of 0.14.0 reads it, because such an edge can start without namespaces.
-func (s *Server) SetRestriction(rule string) { s.restriction.Store(&meshv1.Restriction{Rule: rule}) }
-
 // Attach serves one edge until its stream ends or a later one replaces it.
 func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
@@ -106,13 +99,11 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 	p := &edgeStream{server: s, out: queue.New(s.queueBytes, item.cost), kick: cancel}
 	newOverrides := choice.Changes(s.overrides.Get)
 	heartbeat := func() *meshv1.AttachResponse {
-		return &meshv1.AttachResponse{
-			Heartbeat: true, Restriction: s.restriction.Load(), Overrides: newOverrides(), Rounds: s.exchange.Rounds(),
-		}
+		return &meshv1.AttachResponse{Heartbeat: true, Overrides: newOverrides(), Rounds: s.exchange.Rounds()}
 	}
 
 	err := pump.Stream[item, meshv1.AttachResponse, meshv1.AttachRequest]{
-		First:     &meshv1.AttachResponse{Hello: s.hello, Restriction: s.restriction.Load(), Overrides: newOverrides()},
+		First:     &meshv1.AttachResponse{Hello: s.hello, Overrides: newOverrides()},
 		Queue:     p.out,
 		Size:      item.size,
 		Pack:      p.pack,

@@ -14,20 +14,20 @@ import (
 )
 
 func TestAnIncompatibleEdgeCannotStartButKeepsServing(t *testing.T) {
-	const way = "upgrade the whole fleet to 0.14.0 first"
+	const way = "upgrade the whole fleet to 0.15.0 first"
 
 	for _, c := range []struct {
 		version                  string
 		starts, rejected, logged bool
 	}{
-		{version: "0.13.0", starts: true, rejected: true},
-		{version: "0.13.0", logged: true},
-		{version: "0.14.0", starts: true},
-		{version: "0.14.0"},
+		{version: "0.14.0", starts: true, rejected: true},
+		{version: "0.14.0", logged: true},
+		{version: "0.15.0", starts: true},
+		{version: "0.15.0"},
 	} {
 		var log testkit.Log
 		x := exchange.New(exchange.Options{ID: "r1", Now: func() time.Time { return time.Unix(1e9, 0) }})
-		s := New(x, &meshv1.Hello{Id: "r1", Version: "0.15.0"}, DefaultQueueBytes, slog.New(slog.NewTextHandler(&log, nil)))
+		s := New(x, &meshv1.Hello{Id: "r1", Version: "0.16.0"}, DefaultQueueBytes, slog.New(slog.NewTextHandler(&log, nil)))
 		p := &edgeStream{server: s, out: queue.New(s.queueBytes, item.cost)}
 
 		err := p.attach(t.Context(), &meshv1.Hello{Id: "e1", Incarnation: 1, Version: c.version, Bootstrap: c.starts})

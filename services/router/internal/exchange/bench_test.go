@@ -157,8 +157,6 @@ func (w *wire) Deliver(b *meshv1.Broadcast) bool {
 }
 func (w *wire) Control(m *meshv1.PeerRequest) { w.controls = append(w.controls, m) }
 
-func (*wire) TakesEdgeChanges() bool { return false }
-
 func (w *wire) released() (last uint64) {
 	for _, m := range w.controls {
 		if m.GetReleased() != 0 {

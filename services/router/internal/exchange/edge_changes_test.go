@@ -12,11 +12,6 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
 )
 
-// changeWire is a link to a router that understands changes of edges.
-type changeWire struct{ wire }
-
-func (*changeWire) TakesEdgeChanges() bool { return true }
-
 // bytesOfARollingRestart returns what a router sends to one peer while each of its edges restarts.
 func bytesOfARollingRestart(t *testing.T, count int) (bytes int) {
 	t.Helper()
@@ -27,7 +22,7 @@ func bytesOfARollingRestart(t *testing.T, count int) (bytes int) {
 		all = append(all, e)
 	}
 
-	link := &changeWire{}
+	link := &wire{}
 	b.LinkUp("other", link)
 	link.controls = nil
 	for i, e := range all {
@@ -50,17 +45,19 @@ func TestRestartOfAnEdgeCostsPeersTheSameInALargerFleet(t *testing.T) {
 	}
 }
 
-// One joining peer gets the changes, and another gets whole lists as from 0.14.0. Neither has an edge of its own.
-func TestChangesOfEdgesTellAPeerWhatListsDo(t *testing.T) {
-	b := newBench(t, member("changes", joining), member("lists", joining))
+// Neither peer has an edge of its own. The link to the second one is new at each step, so it gets the whole list.
+func TestChangesOfEdgesTellAPeerWhatAListDoes(t *testing.T) {
+	b := newBench(t, member("changes", joining), member("list", joining))
 	first, _ := b.attach("first")
-	changes, lists := &changeWire{}, &wire{}
+	changes := &wire{}
 	b.LinkUp("changes", changes)
-	b.LinkUp("lists", lists)
 
 	expect := func(step string, attached bool, awaited ...string) {
 		t.Helper()
-		for name, link := range map[string]*wire{"changes": &changes.wire, "lists": lists} {
+		list := &wire{}
+		b.LinkUp("list", list)
+
+		for name, link := range map[string]*wire{"changes": changes, "a list": list} {
 			peer := newBench(t, member("sender", ready))
 			peer.LinkUp("sender", &wire{})
 			in := peer.accept("sender", &relay{})

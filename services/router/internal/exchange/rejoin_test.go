@@ -147,7 +147,7 @@ func TestNothingWaitsForAnEdgeThatIsAway(t *testing.T) {
 	b.StreamLost(e)
 	b.after(fanout.KeepTime)
 	last := link.controls[len(link.controls)-1]
-	if last.GetEdges() == nil || len(last.GetEdges().GetEdges()) > 0 {
+	if changes := last.GetEdgeChanges(); len(changes) != 1 || changes[0].GetAttached() {
 		t.Errorf("the peer received %v", last)
 	}
 	topics, _ := b.Topics("", "", 10)

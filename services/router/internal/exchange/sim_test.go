@@ -391,8 +391,6 @@ func (l *link) Deliver(b *meshv1.Broadcast) bool {
 	return true
 }
 
-func (*link) TakesEdgeChanges() bool { return false }
-
 func (l *link) Control(m *meshv1.PeerRequest) {
 	class := 3
 	switch {

@@ -45,7 +45,6 @@ func (r *recorder) Announce(topic string, at channel.Position) { r.Deliver(head(
 func (r *recorder) InterruptedBy(string)                       { r.Interrupted() }
 func (r *recorder) Gate() *Gate                                { return &r.gate }
 func (r *recorder) Discard()                                   { r.got = nil }
-func (*recorder) TakesEdgeChanges() bool                       { return true }
 
 func newAudience(p publish.Peers) Audience {
 	m := ownership.NewMembers("self", p)

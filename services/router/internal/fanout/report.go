@@ -1,10 +1,6 @@
 package fanout
 
-import (
-	"sync"
-
-	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-)
+import meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 
 // Each router tells its peers which edges it has. A link begins with the whole list, and then carries the changes.
 // With a list for each change, a restart of all edges would cost the square of their number on every link.
@@ -23,14 +19,9 @@ func (es *Edges) changed(e *Edge) {
 	es.attached.Set(change, change.GetAttached())
 
 	message := &meshv1.PeerRequest{EdgeChanges: []*meshv1.EdgeChange{change}}
-	list := sync.OnceValue(es.list)
 	for _, peer := range es.peers {
-		switch {
-		case peer.Link == nil:
-		case peer.Link.TakesEdgeChanges():
+		if peer.Link != nil {
 			peer.Link.Control(message)
-		default:
-			peer.Link.Control(list())
 		}
 	}
 }

@@ -165,7 +165,6 @@ func (b *backlog) update(change func()) {
 
 // add appends a response. It waits while the reader is behind.
 func (b *backlog) add(r *routerv1.SubscribeResponse) error {
-	r.ResumeToken = nil // 0.14.0 sends one in a move, and sending adds another.
 	it, err := newItem(r)
 	if err != nil {
 		return status.Errorf(codes.Internal, "encode a response: %v", err)

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skein-mesh/skein/internal/previous"
 	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -171,7 +170,6 @@ func (s *Sessions) search(ctx context.Context, se *session, holder string) error
 // takeFromAny calls each router once.
 func (s *Sessions) takeFromAny(ctx context.Context, se *session, holder string) error {
 	req := &meshv1.TakeRequest{Id: se.id, Request: se.request, Cut: rand.Uint64()} //nolint:gosec // no secret
-	previous.Take(req)
 	req.Routers, req.Leaving = se.source.Gate().OpenAt(req.GetCut())
 	routers := req.GetRouters()
 	if holder != "" {

@@ -74,7 +74,6 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 					return err
 				}
 				up = true
-				out.edgeChanges = m.GetHello().GetEdgeChanges()
 				x.LinkUp(id, out)
 				accepted(id)
 			}
@@ -118,12 +117,7 @@ func (l *link) check(hello *meshv1.Hello) error {
 type outbound struct {
 	queue *queue.Queue[outItem]
 	load  queue.Congestion
-
-	edgeChanges bool // the peer understands them; set before the exchange has the link
 }
-
-// TakesEdgeChanges implements [publish.Link].
-func (o *outbound) TakesEdgeChanges() bool { return o.edgeChanges }
 
 // Forward implements [publish.Link].
 func (o *outbound) Forward(p *meshv1.Publish) bool {

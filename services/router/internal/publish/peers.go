@@ -15,8 +15,6 @@ type Link interface {
 	Forward(p *meshv1.Publish) bool
 	Deliver(b *meshv1.Broadcast) bool
 	Control(m *meshv1.PeerRequest)
-	// TakesEdgeChanges reports whether the peer understands them. Routers of 0.14.0 need the whole list.
-	TakesEdgeChanges() bool
 }
 
 // Peer is another router.

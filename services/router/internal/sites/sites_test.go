@@ -155,9 +155,6 @@ func TestHandOverNeedsOverlappingSubscriptions(t *testing.T) {
 				t.Errorf("%s: ready %v, complete %v", when, r.Ready(), r.Complete("t"))
 			}
 		}
-		if !r.Status(false).GetReturnsFences() {
-			t.Error("the status lacks the flag without which 0.14.0 does not wait for this router's fence")
-		}
 		check("at the start", false, false)
 		r.hear("eu", "me", r.Status(false))
 		r.hear("eu", "peer", &meshv1.SiteStatus{})

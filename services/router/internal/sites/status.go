@@ -8,7 +8,6 @@ import (
 
 	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/cluster"
-	"github.com/skein-mesh/skein/internal/previous"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -19,7 +18,6 @@ func (s *Sites) Status(last bool) *meshv1.SiteStatus {
 		Routers: s.routers(), Ended: last && !s.stored.pending(), Store: s.storeIdentity(), Invalidations: s.stored.invalidations.Load(),
 		Rules: s.c.Rules(),
 	}
-	previous.SiteStatus(status)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

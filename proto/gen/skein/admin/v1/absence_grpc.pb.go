@@ -26,7 +26,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AbsenceService is served by routers since 0.15.0.
+// AbsenceService is served by routers.
 type AbsenceServiceClient interface {
 	// ConfirmOff states that the machines of absent routers are off. Clients refetch their state a
 	// last time, and the rounds of refetches for these routers end. The router passes the statement on
@@ -58,7 +58,7 @@ func (c *absenceServiceClient) ConfirmOff(ctx context.Context, in *ConfirmOffReq
 // All implementations must embed UnimplementedAbsenceServiceServer
 // for forward compatibility.
 //
-// AbsenceService is served by routers since 0.15.0.
+// AbsenceService is served by routers.
 type AbsenceServiceServer interface {
 	// ConfirmOff states that the machines of absent routers are off. Clients refetch their state a
 	// last time, and the rounds of refetches for these routers end. The router passes the statement on

@@ -59,12 +59,10 @@ type NodeInfo struct {
 	Configuration *Configuration `protobuf:"bytes,14,opt,name=configuration,proto3" json:"configuration,omitempty"`
 	// Steps of messages at an edge or a router.
 	Steps []*Step `protobuf:"bytes,15,rep,name=steps,proto3" json:"steps,omitempty"`
-	// Notes are further findings that need not be faults. 0.14.0 sends them apart from the others.
-	Notes []*Finding `protobuf:"bytes,16,rep,name=notes,proto3" json:"notes,omitempty"`
 	// OutboxReader is true if a reader of an outbox table has checked in at this router lately.
 	OutboxReader bool `protobuf:"varint,17,opt,name=outbox_reader,json=outboxReader,proto3" json:"outbox_reader,omitempty"`
 	// RoutersOff has the ids of the routers that an operator has confirmed as off, until a router with
-	// that id runs again. Only routers report it, since 0.15.0.
+	// that id runs again. Only routers report it.
 	RoutersOff    []string `protobuf:"bytes,18,rep,name=routers_off,json=routersOff,proto3" json:"routers_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -201,13 +199,6 @@ func (x *NodeInfo) GetConfiguration() *Configuration {
 func (x *NodeInfo) GetSteps() []*Step {
 	if x != nil {
 		return x.Steps
-	}
-	return nil
-}
-
-func (x *NodeInfo) GetNotes() []*Finding {
-	if x != nil {
-		return x.Notes
 	}
 	return nil
 }
@@ -396,7 +387,7 @@ type Configuration struct {
 	ConnectInFile string `protobuf:"bytes,7,opt,name=connect_in_file,json=connectInFile,proto3" json:"connect_in_file,omitempty"`
 	// Sources says which settings the process was given.
 	Sources *Sources `protobuf:"bytes,8,opt,name=sources,proto3" json:"sources,omitempty"`
-	// Fixed has such digests of the options that need a restart; empty in versions before 0.15.0.
+	// Fixed has such digests of the options that need a restart.
 	Fixed         map[string]string `protobuf:"bytes,9,rep,name=fixed,proto3" json:"fixed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -701,8 +692,8 @@ type Finding struct {
 	Meaning string `protobuf:"bytes,4,opt,name=meaning,proto3" json:"meaning,omitempty"`
 	// Advice is what an operator can do.
 	Advice string `protobuf:"bytes,5,opt,name=advice,proto3" json:"advice,omitempty"`
-	// SpecificCheck is the kind of a note if check names a more general one instead, as 0.14.0
-	// does for some notes.
+	// SpecificCheck is the kind of a note if check names a more general one instead, which the
+	// doctor of the last release knows.
 	SpecificCheck string `protobuf:"bytes,6,opt,name=specific_check,json=specificCheck,proto3" json:"specific_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1106,7 +1097,7 @@ var File_skein_admin_v1_node_proto protoreflect.FileDescriptor
 
 const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\x95\a\n" +
+	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xf3\x06\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -1123,14 +1114,13 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\bactivity\x18\f \x01(\v2\x1e.skein.fleet.v1.RouterActivityR\bactivity\x12R\n" +
 	"\x0eshared_options\x18\r \x03(\v2+.skein.admin.v1.NodeInfo.SharedOptionsEntryR\rsharedOptions\x12C\n" +
 	"\rconfiguration\x18\x0e \x01(\v2\x1d.skein.admin.v1.ConfigurationR\rconfiguration\x12*\n" +
-	"\x05steps\x18\x0f \x03(\v2\x14.skein.admin.v1.StepR\x05steps\x12-\n" +
-	"\x05notes\x18\x10 \x03(\v2\x17.skein.admin.v1.FindingR\x05notes\x12#\n" +
+	"\x05steps\x18\x0f \x03(\v2\x14.skein.admin.v1.StepR\x05steps\x12#\n" +
 	"\routbox_reader\x18\x11 \x01(\bR\foutboxReader\x12\x1f\n" +
 	"\vrouters_off\x18\x12 \x03(\tR\n" +
 	"routersOff\x1a@\n" +
 	"\x12SharedOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x10\x10\x11R\x05notes\"\xa1\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06worked\x18\x02 \x01(\x04R\x06worked\x12\x1d\n" +
@@ -1249,22 +1239,21 @@ var file_skein_admin_v1_node_proto_depIdxs = []int32{
 	13, // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
 	3,  // 9: skein.admin.v1.NodeInfo.configuration:type_name -> skein.admin.v1.Configuration
 	1,  // 10: skein.admin.v1.NodeInfo.steps:type_name -> skein.admin.v1.Step
-	7,  // 11: skein.admin.v1.NodeInfo.notes:type_name -> skein.admin.v1.Finding
-	2,  // 12: skein.admin.v1.Step.failures:type_name -> skein.admin.v1.StepFailures
-	16, // 13: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
-	14, // 14: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
-	4,  // 15: skein.admin.v1.Configuration.sources:type_name -> skein.admin.v1.Sources
-	15, // 16: skein.admin.v1.Configuration.fixed:type_name -> skein.admin.v1.Configuration.FixedEntry
-	5,  // 17: skein.admin.v1.Sources.ignored:type_name -> skein.admin.v1.IgnoredSetting
-	16, // 18: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
-	16, // 19: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
-	12, // 20: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
-	16, // 21: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	2,  // 11: skein.admin.v1.Step.failures:type_name -> skein.admin.v1.StepFailures
+	16, // 12: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
+	14, // 13: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
+	4,  // 14: skein.admin.v1.Configuration.sources:type_name -> skein.admin.v1.Sources
+	15, // 15: skein.admin.v1.Configuration.fixed:type_name -> skein.admin.v1.Configuration.FixedEntry
+	5,  // 16: skein.admin.v1.Sources.ignored:type_name -> skein.admin.v1.IgnoredSetting
+	16, // 17: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
+	16, // 18: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
+	12, // 19: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
+	16, // 20: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_node_proto_init() }

@@ -108,13 +108,12 @@ type Activity struct {
 	JoinRejections []*ReasonCount `protobuf:"bytes,8,rep,name=join_rejections,json=joinRejections,proto3" json:"join_rejections,omitempty"`
 	// FailedPushes counts the pushes that a rule or a limit of the edge has rejected since it started,
 	// as "push_denied" and "overloaded". "rate_limited" counts the seconds for which it has paused
-	// clients instead. It is empty before 0.15.0.
+	// clients instead.
 	FailedPushes []*ReasonCount `protobuf:"bytes,9,rep,name=failed_pushes,json=failedPushes,proto3" json:"failed_pushes,omitempty"`
 	// RefusedConnections counts the connections that the edge has closed before their request, by the
-	// reason in its log, such as "full". It is empty before 0.15.0.
+	// reason in its log, such as "full".
 	RefusedConnections []*ReasonCount `protobuf:"bytes,10,rep,name=refused_connections,json=refusedConnections,proto3" json:"refused_connections,omitempty"`
-	// FailedPushers counts the connections behind failed_pushes, each once for a reason. It is empty
-	// before 0.15.0.
+	// FailedPushers counts the connections behind failed_pushes, each once for a reason.
 	FailedPushers []*ReasonCount `protobuf:"bytes,11,rep,name=failed_pushers,json=failedPushers,proto3" json:"failed_pushers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1307,7 +1307,7 @@ type Choice struct {
 	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	// Abortable is set while the rollout that has chosen the group is in effect.
 	Abortable bool `protobuf:"varint,4,opt,name=abortable,proto3" json:"abortable,omitempty"`
-	// Seq is that of the overrides that contain the choice. 0.14.0 ignores a choice with another one.
+	// Seq is that of the overrides that contain the choice. 0.15.0 ignores a choice with another one.
 	Seq           uint64 `protobuf:"varint,5,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -917,7 +917,7 @@ type RebalancingOverview struct {
 	Rate float64 `protobuf:"fixed64,8,opt,name=rate,proto3" json:"rate,omitempty"`
 	// Overrides are the decisions of operators in effect.
 	Overrides *Overrides `protobuf:"bytes,9,opt,name=overrides,proto3" json:"overrides,omitempty"`
-	// Rollout is the state of the deployment; unset before 0.15.0.
+	// Rollout is the state of the deployment.
 	Rollout       *RolloutState `protobuf:"bytes,10,opt,name=rollout,proto3" json:"rollout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

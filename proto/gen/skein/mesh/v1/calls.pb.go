@@ -99,9 +99,6 @@ type HandlerCall struct {
 	// HandlerDigest is the first 8 bytes of the SHA-256 of the handler of that namespace, whose URL
 	// can contain a password.
 	HandlerDigest []byte `protobuf:"bytes,8,opt,name=handler_digest,json=handlerDigest,proto3" json:"handler_digest,omitempty"`
-	// Publish is set for every push: the router publishes its broadcasts, and removes them from the
-	// response. Only 0.14.0 reads it.
-	Publish bool `protobuf:"varint,9,opt,name=publish,proto3" json:"publish,omitempty"`
 	// PushKey is the key of the push within its user and topic; empty for none. The idempotency
 	// keys of the broadcasts follow from it.
 	PushKey []byte `protobuf:"bytes,10,opt,name=push_key,json=pushKey,proto3" json:"push_key,omitempty"`
@@ -200,13 +197,6 @@ func (x *HandlerCall) GetHandlerDigest() []byte {
 	return nil
 }
 
-func (x *HandlerCall) GetPublish() bool {
-	if x != nil {
-		return x.Publish
-	}
-	return false
-}
-
 func (x *HandlerCall) GetPushKey() []byte {
 	if x != nil {
 		return x.PushKey
@@ -235,8 +225,7 @@ type CallHandlersResponse struct {
 	Results []*HandlerResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	// Last asks the edge to end the stream. No handler has received a call that has no result.
 	Last bool `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
-	// ReadsHistories is set in the first message if the stream also carries MeshService.ReadHistory.
-	// Routers before 0.15.0 serve that method only as a unary call.
+	// ReadsHistories is set in the first message. Only 0.15.0 reads it.
 	ReadsHistories bool `protobuf:"varint,3,opt,name=reads_histories,json=readsHistories,proto3" json:"reads_histories,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -486,7 +475,7 @@ const file_skein_mesh_v1_calls_proto_rawDesc = "" +
 	"\x19skein/mesh/v1/calls.proto\x12\rskein.mesh.v1\x1a\x18skein/mesh/v1/mesh.proto\"e\n" +
 	"\x13CallHandlersRequest\x120\n" +
 	"\x05calls\x18\x01 \x03(\v2\x1a.skein.mesh.v1.HandlerCallR\x05calls\x12\x1c\n" +
-	"\tcancelled\x18\x02 \x03(\x04R\tcancelled\"\xe1\x02\n" +
+	"\tcancelled\x18\x02 \x03(\x04R\tcancelled\"\xcd\x02\n" +
 	"\vHandlerCall\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12\x18\n" +
@@ -498,12 +487,12 @@ const file_skein_mesh_v1_calls_proto_rawDesc = "" +
 	"tracestate\x18\x06 \x01(\tR\n" +
 	"tracestate\x12\x1c\n" +
 	"\tnamespace\x18\a \x01(\tR\tnamespace\x12%\n" +
-	"\x0ehandler_digest\x18\b \x01(\fR\rhandlerDigest\x12\x18\n" +
-	"\apublish\x18\t \x01(\bR\apublish\x12\x19\n" +
+	"\x0ehandler_digest\x18\b \x01(\fR\rhandlerDigest\x12\x19\n" +
 	"\bpush_key\x18\n" +
 	" \x01(\fR\apushKey\x12\x1b\n" +
 	"\twaited_us\x18\v \x01(\x03R\bwaitedUs\x12\x16\n" +
-	"\x06behind\x18\f \x01(\x03R\x06behind\"\x8b\x01\n" +
+	"\x06behind\x18\f \x01(\x03R\x06behindJ\x04\b\t\x10\n" +
+	"\"\x8b\x01\n" +
 	"\x14CallHandlersResponse\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.skein.mesh.v1.HandlerResultR\aresults\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12'\n" +

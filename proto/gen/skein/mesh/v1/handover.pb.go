@@ -134,10 +134,6 @@ type TakeRequest struct {
 	Cut uint64 `protobuf:"fixed64,3,opt,name=cut,proto3" json:"cut,omitempty"`
 	// Routers are the sorted ids of the routers from which the caller expects the cut.
 	Routers []string `protobuf:"bytes,4,rep,name=routers,proto3" json:"routers,omitempty"`
-	// AnnouncesErased is always set. Only 0.14.0 reads it.
-	AnnouncesErased bool `protobuf:"varint,5,opt,name=announces_erased,json=announcesErased,proto3" json:"announces_erased,omitempty"`
-	// AnnouncesResumed is always set. Only 0.14.0 reads it.
-	AnnouncesResumed bool `protobuf:"varint,6,opt,name=announces_resumed,json=announcesResumed,proto3" json:"announces_resumed,omitempty"`
 	// Leaving are further routers from which the caller expects the cut. They own no topics any
 	// more, and the receiver waits only for those that are still connected to it.
 	Leaving       []string `protobuf:"bytes,7,rep,name=leaving,proto3" json:"leaving,omitempty"`
@@ -201,20 +197,6 @@ func (x *TakeRequest) GetRouters() []string {
 		return x.Routers
 	}
 	return nil
-}
-
-func (x *TakeRequest) GetAnnouncesErased() bool {
-	if x != nil {
-		return x.AnnouncesErased
-	}
-	return false
-}
-
-func (x *TakeRequest) GetAnnouncesResumed() bool {
-	if x != nil {
-		return x.AnnouncesResumed
-	}
-	return false
 }
 
 func (x *TakeRequest) GetLeaving() []string {
@@ -509,15 +491,13 @@ const file_skein_mesh_v1_handover_proto_rawDesc = "" +
 	"\x06router\x18\x01 \x01(\tR\x06router\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12;\n" +
 	"\arequest\x18\x03 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\"\x0f\n" +
-	"\rAdoptResponse\"\xf8\x01\n" +
+	"\rAdoptResponse\"\xac\x01\n" +
 	"\vTakeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\x12\x10\n" +
 	"\x03cut\x18\x03 \x01(\x06R\x03cut\x12\x18\n" +
-	"\arouters\x18\x04 \x03(\tR\arouters\x12)\n" +
-	"\x10announces_erased\x18\x05 \x01(\bR\x0fannouncesErased\x12+\n" +
-	"\x11announces_resumed\x18\x06 \x01(\bR\x10announcesResumed\x12\x18\n" +
-	"\aleaving\x18\a \x03(\tR\aleaving\"\xd2\x01\n" +
+	"\arouters\x18\x04 \x03(\tR\arouters\x12\x18\n" +
+	"\aleaving\x18\a \x03(\tR\aleavingJ\x04\b\x05\x10\x06J\x04\b\x06\x10\a\"\xd2\x01\n" +
 	"\fTakeResponse\x12@\n" +
 	"\tresponses\x18\x01 \x03(\v2\".skein.router.v1.SubscribeResponseR\tresponses\x12:\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1c.skein.mesh.v1.TopicPositionR\tpositions\x12\x12\n" +

@@ -99,15 +99,7 @@ type Hello struct {
 	Received *Position `protobuf:"bytes,5,opt,name=received,proto3" json:"received,omitempty"`
 	// Histories is set by routers.
 	Histories *HistoryRules `protobuf:"bytes,6,opt,name=histories,proto3" json:"histories,omitempty"`
-	// Chains is set by every router. Only 0.14.0 reads it.
-	Chains bool `protobuf:"varint,7,opt,name=chains,proto3" json:"chains,omitempty"`
-	// KeepsInterests is set by every router. Only 0.14.0 reads it.
-	KeepsInterests bool `protobuf:"varint,8,opt,name=keeps_interests,json=keepsInterests,proto3" json:"keeps_interests,omitempty"`
-	// Cuts is set by every router. Only 0.14.0 reads it.
-	Cuts bool `protobuf:"varint,9,opt,name=cuts,proto3" json:"cuts,omitempty"`
-	// LeavingCuts is set by every router. Only 0.14.0 reads it.
-	LeavingCuts bool `protobuf:"varint,10,opt,name=leaving_cuts,json=leavingCuts,proto3" json:"leaving_cuts,omitempty"`
-	// EdgeChanges is set by routers that understand PeerRequest.edge_changes.
+	// EdgeChanges is set by every router. Only 0.15.0 reads it.
 	EdgeChanges bool `protobuf:"varint,11,opt,name=edge_changes,json=edgeChanges,proto3" json:"edge_changes,omitempty"`
 	// Site is set by routers that have one.
 	Site          string `protobuf:"bytes,12,opt,name=site,proto3" json:"site,omitempty"`
@@ -185,34 +177,6 @@ func (x *Hello) GetHistories() *HistoryRules {
 		return x.Histories
 	}
 	return nil
-}
-
-func (x *Hello) GetChains() bool {
-	if x != nil {
-		return x.Chains
-	}
-	return false
-}
-
-func (x *Hello) GetKeepsInterests() bool {
-	if x != nil {
-		return x.KeepsInterests
-	}
-	return false
-}
-
-func (x *Hello) GetCuts() bool {
-	if x != nil {
-		return x.Cuts
-	}
-	return false
-}
-
-func (x *Hello) GetLeavingCuts() bool {
-	if x != nil {
-		return x.LeavingCuts
-	}
-	return false
 }
 
 func (x *Hello) GetEdgeChanges() bool {
@@ -834,14 +798,11 @@ type AttachResponse struct {
 	// the router repeats the deliveries that the last stream lost, and then sends Next
 	// again.
 	Next *Position `protobuf:"bytes,9,opt,name=next,proto3" json:"next,omitempty"`
-	// Restriction is sent with the hello and with each heartbeat, and processed before the view.
-	// Only 0.14.0 reads it.
-	Restriction *Restriction `protobuf:"bytes,10,opt,name=restriction,proto3" json:"restriction,omitempty"`
 	// Overrides are the latest ones that any edge has sent, so that an edge knows them without a
 	// presence instance. They are sent with the hello, and with the next heartbeat after a change.
 	// The edge processes them before the view.
 	Overrides *v1.Overrides `protobuf:"bytes,11,opt,name=overrides,proto3" json:"overrides,omitempty"`
-	// Rounds is sent with each heartbeat. Routers before 0.15.0 send none.
+	// Rounds is sent with each heartbeat.
 	Rounds        *Rounds `protobuf:"bytes,12,opt,name=rounds,proto3" json:"rounds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -940,13 +901,6 @@ func (x *AttachResponse) GetNext() *Position {
 	return nil
 }
 
-func (x *AttachResponse) GetRestriction() *Restriction {
-	if x != nil {
-		return x.Restriction
-	}
-	return nil
-}
-
 func (x *AttachResponse) GetOverrides() *v1.Overrides {
 	if x != nil {
 		return x.Overrides
@@ -959,52 +913,6 @@ func (x *AttachResponse) GetRounds() *Rounds {
 		return x.Rounds
 	}
 	return nil
-}
-
-// Restriction says whether the namespaces of a router keep clients out.
-type Restriction struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rule describes one such rule for operators; empty if there is none.
-	Rule          string `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Restriction) Reset() {
-	*x = Restriction{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Restriction) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Restriction) ProtoMessage() {}
-
-func (x *Restriction) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Restriction.ProtoReflect.Descriptor instead.
-func (*Restriction) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *Restriction) GetRule() string {
-	if x != nil {
-		return x.Rule
-	}
-	return ""
 }
 
 // InterestAck acknowledges the interest entries of an edge.
@@ -1020,7 +928,7 @@ type InterestAck struct {
 
 func (x *InterestAck) Reset() {
 	*x = InterestAck{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[9]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +940,7 @@ func (x *InterestAck) String() string {
 func (*InterestAck) ProtoMessage() {}
 
 func (x *InterestAck) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[9]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +953,7 @@ func (x *InterestAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterestAck.ProtoReflect.Descriptor instead.
 func (*InterestAck) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{9}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *InterestAck) GetSeq() uint64 {
@@ -1114,7 +1022,7 @@ type PeerRequest struct {
 
 func (x *PeerRequest) Reset() {
 	*x = PeerRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1034,7 @@ func (x *PeerRequest) String() string {
 func (*PeerRequest) ProtoMessage() {}
 
 func (x *PeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1047,7 @@ func (x *PeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerRequest.ProtoReflect.Descriptor instead.
 func (*PeerRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{10}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PeerRequest) GetHello() *Hello {
@@ -1272,7 +1180,7 @@ type StoreReach struct {
 
 func (x *StoreReach) Reset() {
 	*x = StoreReach{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1192,7 @@ func (x *StoreReach) String() string {
 func (*StoreReach) ProtoMessage() {}
 
 func (x *StoreReach) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1205,7 @@ func (x *StoreReach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreReach.ProtoReflect.Descriptor instead.
 func (*StoreReach) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{11}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StoreReach) GetPercent() uint32 {
@@ -1330,7 +1238,7 @@ type Absence struct {
 
 func (x *Absence) Reset() {
 	*x = Absence{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1250,7 @@ func (x *Absence) String() string {
 func (*Absence) ProtoMessage() {}
 
 func (x *Absence) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1263,7 @@ func (x *Absence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Absence.ProtoReflect.Descriptor instead.
 func (*Absence) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{12}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Absence) GetRouters() []string {
@@ -1424,7 +1332,7 @@ type HistoryNote struct {
 
 func (x *HistoryNote) Reset() {
 	*x = HistoryNote{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1344,7 @@ func (x *HistoryNote) String() string {
 func (*HistoryNote) ProtoMessage() {}
 
 func (x *HistoryNote) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1357,7 @@ func (x *HistoryNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryNote.ProtoReflect.Descriptor instead.
 func (*HistoryNote) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{13}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryNote) GetTopic() string {
@@ -1581,7 +1489,7 @@ type HistoryPart struct {
 
 func (x *HistoryPart) Reset() {
 	*x = HistoryPart{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1501,7 @@ func (x *HistoryPart) String() string {
 func (*HistoryPart) ProtoMessage() {}
 
 func (x *HistoryPart) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1514,7 @@ func (x *HistoryPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPart.ProtoReflect.Descriptor instead.
 func (*HistoryPart) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{14}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryPart) GetTopic() string {
@@ -1664,7 +1572,7 @@ type HistoryEntry struct {
 	AgeMs uint64 `protobuf:"varint,4,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Content of the publish.
 	Content []byte `protobuf:"bytes,5,opt,name=content,proto3" json:"content,omitempty"`
-	// ErasedAgeMs replaces age_ms if the broadcast was erased, and would not have expired yet.
+	// ErasedAgeMs repeats age_ms if the broadcast was erased, and would not have expired yet.
 	ErasedAgeMs   *uint64 `protobuf:"varint,6,opt,name=erased_age_ms,json=erasedAgeMs,proto3,oneof" json:"erased_age_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1672,7 +1580,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1592,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1605,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{15}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryEntry) GetBroadcast() *Broadcast {
@@ -1756,7 +1664,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1676,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1689,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{16}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryResponse) GetTopic() string {
@@ -1812,7 +1720,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1732,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +1745,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{17}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HistoryQuery) GetRound() uint64 {
@@ -1870,12 +1778,11 @@ type ReadHistoryRequest struct {
 	// Forwarded is set if another router forwarded the call. The receiver does not forward it
 	// again.
 	Forwarded bool `protobuf:"varint,5,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
-	// Limit is the maximum number of messages after the position, or 0 for none. Routers before
-	// 0.15.0 ignore it.
+	// Limit is the maximum number of messages after the position, or 0 for none.
 	Limit uint32 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
 	// RequiredAfter is an offset that is not below the position. If it is set, the caller needs no
 	// message unless the history still has the one that follows this offset, or ends before that
-	// one. Routers before 0.15.0 ignore it.
+	// one.
 	RequiredAfter *uint64 `protobuf:"varint,7,opt,name=required_after,json=requiredAfter,proto3,oneof" json:"required_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1883,7 +1790,7 @@ type ReadHistoryRequest struct {
 
 func (x *ReadHistoryRequest) Reset() {
 	*x = ReadHistoryRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +1802,7 @@ func (x *ReadHistoryRequest) String() string {
 func (*ReadHistoryRequest) ProtoMessage() {}
 
 func (x *ReadHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +1815,7 @@ func (x *ReadHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ReadHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{18}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadHistoryRequest) GetTopic() string {
@@ -1978,7 +1885,7 @@ type ReadHistoryResponse struct {
 	// also be 0 if complete is true.
 	ErasedOffset uint64 `protobuf:"varint,5,opt,name=erased_offset,json=erasedOffset,proto3" json:"erased_offset,omitempty"`
 	// AllLatest is set if the request had latest, and the size of the response has left out none of
-	// these messages. Routers before 0.15.0 never set it.
+	// these messages.
 	AllLatest     bool `protobuf:"varint,6,opt,name=all_latest,json=allLatest,proto3" json:"all_latest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1986,7 +1893,7 @@ type ReadHistoryResponse struct {
 
 func (x *ReadHistoryResponse) Reset() {
 	*x = ReadHistoryResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +1905,7 @@ func (x *ReadHistoryResponse) String() string {
 func (*ReadHistoryResponse) ProtoMessage() {}
 
 func (x *ReadHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +1918,7 @@ func (x *ReadHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ReadHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{19}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReadHistoryResponse) GetComplete() bool {
@@ -2078,7 +1985,7 @@ type Subscriptions struct {
 
 func (x *Subscriptions) Reset() {
 	*x = Subscriptions{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +1997,7 @@ func (x *Subscriptions) String() string {
 func (*Subscriptions) ProtoMessage() {}
 
 func (x *Subscriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2010,7 @@ func (x *Subscriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscriptions.ProtoReflect.Descriptor instead.
 func (*Subscriptions) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{20}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Subscriptions) GetSeq() uint64 {
@@ -2161,7 +2068,7 @@ type AttachedEdges struct {
 
 func (x *AttachedEdges) Reset() {
 	*x = AttachedEdges{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2080,7 @@ func (x *AttachedEdges) String() string {
 func (*AttachedEdges) ProtoMessage() {}
 
 func (x *AttachedEdges) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2093,7 @@ func (x *AttachedEdges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachedEdges.ProtoReflect.Descriptor instead.
 func (*AttachedEdges) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{21}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AttachedEdges) GetEdges() []*Hello {
@@ -2220,7 +2127,7 @@ type EdgeChange struct {
 
 func (x *EdgeChange) Reset() {
 	*x = EdgeChange{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2139,7 @@ func (x *EdgeChange) String() string {
 func (*EdgeChange) ProtoMessage() {}
 
 func (x *EdgeChange) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2152,7 @@ func (x *EdgeChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeChange.ProtoReflect.Descriptor instead.
 func (*EdgeChange) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{22}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EdgeChange) GetId() string {
@@ -2287,7 +2194,7 @@ type AwaitedEdges struct {
 
 func (x *AwaitedEdges) Reset() {
 	*x = AwaitedEdges{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2206,7 @@ func (x *AwaitedEdges) String() string {
 func (*AwaitedEdges) ProtoMessage() {}
 
 func (x *AwaitedEdges) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2219,7 @@ func (x *AwaitedEdges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedEdges.ProtoReflect.Descriptor instead.
 func (*AwaitedEdges) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{23}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AwaitedEdges) GetEdges() []*Hello {
@@ -2343,7 +2250,7 @@ type PeerResponse struct {
 
 func (x *PeerResponse) Reset() {
 	*x = PeerResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2262,7 @@ func (x *PeerResponse) String() string {
 func (*PeerResponse) ProtoMessage() {}
 
 func (x *PeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2275,7 @@ func (x *PeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerResponse.ProtoReflect.Descriptor instead.
 func (*PeerResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{24}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PeerResponse) GetHello() *Hello {
@@ -2432,7 +2339,7 @@ type EdgeCall struct {
 
 func (x *EdgeCall) Reset() {
 	*x = EdgeCall{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2351,7 @@ func (x *EdgeCall) String() string {
 func (*EdgeCall) ProtoMessage() {}
 
 func (x *EdgeCall) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2364,7 @@ func (x *EdgeCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeCall.ProtoReflect.Descriptor instead.
 func (*EdgeCall) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{25}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EdgeCall) GetSeq() uint64 {
@@ -2631,7 +2538,7 @@ type EdgeResponse struct {
 
 func (x *EdgeResponse) Reset() {
 	*x = EdgeResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2550,7 @@ func (x *EdgeResponse) String() string {
 func (*EdgeResponse) ProtoMessage() {}
 
 func (x *EdgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2563,7 @@ func (x *EdgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeResponse.ProtoReflect.Descriptor instead.
 func (*EdgeResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{26}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *EdgeResponse) GetSeq() uint64 {
@@ -2807,7 +2714,7 @@ type Disconnect struct {
 
 func (x *Disconnect) Reset() {
 	*x = Disconnect{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2726,7 @@ func (x *Disconnect) String() string {
 func (*Disconnect) ProtoMessage() {}
 
 func (x *Disconnect) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2739,7 @@ func (x *Disconnect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnect.ProtoReflect.Descriptor instead.
 func (*Disconnect) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{27}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Disconnect) GetUser() string {
@@ -2869,16 +2776,14 @@ type Disconnected struct {
 	// Connections that were closed.
 	Connections uint64 `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
 	// Channels that were closed on connections that stay open.
-	Channels uint64 `protobuf:"varint,2,opt,name=channels,proto3" json:"channels,omitempty"`
-	// Prefixes is always set. Only 0.14.0 reads it.
-	Prefixes      bool `protobuf:"varint,3,opt,name=prefixes,proto3" json:"prefixes,omitempty"`
+	Channels      uint64 `protobuf:"varint,2,opt,name=channels,proto3" json:"channels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Disconnected) Reset() {
 	*x = Disconnected{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +2795,7 @@ func (x *Disconnected) String() string {
 func (*Disconnected) ProtoMessage() {}
 
 func (x *Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +2808,7 @@ func (x *Disconnected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnected.ProtoReflect.Descriptor instead.
 func (*Disconnected) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{28}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Disconnected) GetConnections() uint64 {
@@ -2920,13 +2825,6 @@ func (x *Disconnected) GetChannels() uint64 {
 	return 0
 }
 
-func (x *Disconnected) GetPrefixes() bool {
-	if x != nil {
-		return x.Prefixes
-	}
-	return false
-}
-
 // PollRequest is one HTTP request of a long-poll session.
 type PollRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2940,7 +2838,7 @@ type PollRequest struct {
 	Messages []*PollMessage `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
 	// Mount is the path of the request. It must be the mount of the session.
 	Mount string `protobuf:"bytes,5,opt,name=mount,proto3" json:"mount,omitempty"`
-	// Renews is set unless publish is, because the caller passes PollResponse.session on to the client.
+	// Renews is set unless publish is. Only 0.15.0 reads it.
 	Renews        bool `protobuf:"varint,6,opt,name=renews,proto3" json:"renews,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2948,7 +2846,7 @@ type PollRequest struct {
 
 func (x *PollRequest) Reset() {
 	*x = PollRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +2858,7 @@ func (x *PollRequest) String() string {
 func (*PollRequest) ProtoMessage() {}
 
 func (x *PollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +2871,7 @@ func (x *PollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollRequest.ProtoReflect.Descriptor instead.
 func (*PollRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{29}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PollRequest) GetEdge() string {
@@ -3031,7 +2929,7 @@ type PollMessage struct {
 
 func (x *PollMessage) Reset() {
 	*x = PollMessage{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +2941,7 @@ func (x *PollMessage) String() string {
 func (*PollMessage) ProtoMessage() {}
 
 func (x *PollMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +2954,7 @@ func (x *PollMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollMessage.ProtoReflect.Descriptor instead.
 func (*PollMessage) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{30}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PollMessage) GetData() []byte {
@@ -3090,7 +2988,7 @@ type PollResponse struct {
 
 func (x *PollResponse) Reset() {
 	*x = PollResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[31]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3000,7 @@ func (x *PollResponse) String() string {
 func (*PollResponse) ProtoMessage() {}
 
 func (x *PollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[31]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3013,7 @@ func (x *PollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollResponse.ProtoReflect.Descriptor instead.
 func (*PollResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{31}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PollResponse) GetStatus() uint32 {
@@ -3143,21 +3041,16 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1bskein/mesh/v1/absence.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\x90\x03\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1bskein/mesh/v1/absence.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\x9e\x02\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12\x1c\n" +
 	"\tbootstrap\x18\x04 \x01(\bR\tbootstrap\x123\n" +
 	"\breceived\x18\x05 \x01(\v2\x17.skein.mesh.v1.PositionR\breceived\x129\n" +
-	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\x12\x16\n" +
-	"\x06chains\x18\a \x01(\bR\x06chains\x12'\n" +
-	"\x0fkeeps_interests\x18\b \x01(\bR\x0ekeepsInterests\x12\x12\n" +
-	"\x04cuts\x18\t \x01(\bR\x04cuts\x12!\n" +
-	"\fleaving_cuts\x18\n" +
-	" \x01(\bR\vleavingCuts\x12!\n" +
+	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\x12!\n" +
 	"\fedge_changes\x18\v \x01(\bR\vedgeChanges\x12\x12\n" +
-	"\x04site\x18\f \x01(\tR\x04site\"<\n" +
+	"\x04site\x18\f \x01(\tR\x04siteJ\x04\b\a\x10\v\"<\n" +
 	"\fHistoryRules\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x06R\x06topics\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
@@ -3203,7 +3096,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x1c\n" +
 	"\tuncertain\x18\x05 \x01(\bR\tuncertain\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1a\n" +
-	"\brepeated\x18\a \x01(\bR\brepeated\"\xc3\x04\n" +
+	"\brepeated\x18\a \x01(\bR\brepeated\"\x8b\x04\n" +
 	"\x0eAttachResponse\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12'\n" +
 	"\x04view\x18\x02 \x01(\v2\x13.skein.mesh.v1.ViewR\x04view\x128\n" +
@@ -3215,13 +3108,10 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05fence\x18\x06 \x01(\x04R\x05fence\x12\x1c\n" +
 	"\theartbeat\x18\a \x01(\bR\theartbeat\x12-\n" +
 	"\x05calls\x18\b \x03(\v2\x17.skein.mesh.v1.EdgeCallR\x05calls\x12+\n" +
-	"\x04next\x18\t \x01(\v2\x17.skein.mesh.v1.PositionR\x04next\x12<\n" +
-	"\vrestriction\x18\n" +
-	" \x01(\v2\x1a.skein.mesh.v1.RestrictionR\vrestriction\x127\n" +
+	"\x04next\x18\t \x01(\v2\x17.skein.mesh.v1.PositionR\x04next\x127\n" +
 	"\toverrides\x18\v \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\x12-\n" +
-	"\x06rounds\x18\f \x01(\v2\x15.skein.mesh.v1.RoundsR\x06rounds\"!\n" +
-	"\vRestriction\x12\x12\n" +
-	"\x04rule\x18\x01 \x01(\tR\x04rule\"3\n" +
+	"\x06rounds\x18\f \x01(\v2\x15.skein.mesh.v1.RoundsR\x06roundsJ\x04\b\n" +
+	"\x10\v\"3\n" +
 	"\vInterestAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\x04R\x04view\"\xef\x06\n" +
@@ -3359,11 +3249,10 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"connection\x18\x02 \x01(\v2\x19.skein.mesh.v1.ConnectionR\n" +
 	"connection\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"h\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"R\n" +
 	"\fDisconnected\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x04R\vconnections\x12\x1a\n" +
-	"\bchannels\x18\x02 \x01(\x04R\bchannels\x12\x1a\n" +
-	"\bprefixes\x18\x03 \x01(\bR\bprefixes\"\xbb\x01\n" +
+	"\bchannels\x18\x02 \x01(\x04R\bchannelsJ\x04\b\x03\x10\x04\"\xbb\x01\n" +
 	"\vPollRequest\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x18\n" +
@@ -3402,7 +3291,7 @@ func file_skein_mesh_v1_mesh_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_mesh_v1_mesh_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(PublishError)(0),           // 0: skein.mesh.v1.PublishError
 	(*Hello)(nil),               // 1: skein.mesh.v1.Hello
@@ -3413,49 +3302,48 @@ var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(*Publish)(nil),             // 6: skein.mesh.v1.Publish
 	(*PublishAck)(nil),          // 7: skein.mesh.v1.PublishAck
 	(*AttachResponse)(nil),      // 8: skein.mesh.v1.AttachResponse
-	(*Restriction)(nil),         // 9: skein.mesh.v1.Restriction
-	(*InterestAck)(nil),         // 10: skein.mesh.v1.InterestAck
-	(*PeerRequest)(nil),         // 11: skein.mesh.v1.PeerRequest
-	(*StoreReach)(nil),          // 12: skein.mesh.v1.StoreReach
-	(*Absence)(nil),             // 13: skein.mesh.v1.Absence
-	(*HistoryNote)(nil),         // 14: skein.mesh.v1.HistoryNote
-	(*HistoryPart)(nil),         // 15: skein.mesh.v1.HistoryPart
-	(*HistoryEntry)(nil),        // 16: skein.mesh.v1.HistoryEntry
-	(*HistoryResponse)(nil),     // 17: skein.mesh.v1.HistoryResponse
-	(*HistoryQuery)(nil),        // 18: skein.mesh.v1.HistoryQuery
-	(*ReadHistoryRequest)(nil),  // 19: skein.mesh.v1.ReadHistoryRequest
-	(*ReadHistoryResponse)(nil), // 20: skein.mesh.v1.ReadHistoryResponse
-	(*Subscriptions)(nil),       // 21: skein.mesh.v1.Subscriptions
-	(*AttachedEdges)(nil),       // 22: skein.mesh.v1.AttachedEdges
-	(*EdgeChange)(nil),          // 23: skein.mesh.v1.EdgeChange
-	(*AwaitedEdges)(nil),        // 24: skein.mesh.v1.AwaitedEdges
-	(*PeerResponse)(nil),        // 25: skein.mesh.v1.PeerResponse
-	(*EdgeCall)(nil),            // 26: skein.mesh.v1.EdgeCall
-	(*EdgeResponse)(nil),        // 27: skein.mesh.v1.EdgeResponse
-	(*Disconnect)(nil),          // 28: skein.mesh.v1.Disconnect
-	(*Disconnected)(nil),        // 29: skein.mesh.v1.Disconnected
-	(*PollRequest)(nil),         // 30: skein.mesh.v1.PollRequest
-	(*PollMessage)(nil),         // 31: skein.mesh.v1.PollMessage
-	(*PollResponse)(nil),        // 32: skein.mesh.v1.PollResponse
-	(*v1.Overrides)(nil),        // 33: skein.fleet.v1.Overrides
-	(*AbsentRouter)(nil),        // 34: skein.mesh.v1.AbsentRouter
-	(*Member)(nil),              // 35: skein.mesh.v1.Member
-	(*FormerRouters)(nil),       // 36: skein.mesh.v1.FormerRouters
-	(*Broadcast)(nil),           // 37: skein.mesh.v1.Broadcast
-	(*View)(nil),                // 38: skein.mesh.v1.View
-	(*Rounds)(nil),              // 39: skein.mesh.v1.Rounds
-	(*durationpb.Duration)(nil), // 40: google.protobuf.Duration
-	(*EndedRouter)(nil),         // 41: skein.mesh.v1.EndedRouter
-	(*Inspect)(nil),             // 42: skein.mesh.v1.Inspect
-	(*SetLogLevel)(nil),         // 43: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),         // 44: skein.mesh.v1.SetSampling
-	(*Reload)(nil),              // 45: skein.mesh.v1.Reload
-	(*Inspected)(nil),           // 46: skein.mesh.v1.Inspected
-	(*v11.NodeInfo)(nil),        // 47: skein.admin.v1.NodeInfo
-	(*v11.LogLevel)(nil),        // 48: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),         // 49: skein.mesh.v1.SamplingSet
-	(*v11.ReloadResult)(nil),    // 50: skein.admin.v1.ReloadResult
-	(*Connection)(nil),          // 51: skein.mesh.v1.Connection
+	(*InterestAck)(nil),         // 9: skein.mesh.v1.InterestAck
+	(*PeerRequest)(nil),         // 10: skein.mesh.v1.PeerRequest
+	(*StoreReach)(nil),          // 11: skein.mesh.v1.StoreReach
+	(*Absence)(nil),             // 12: skein.mesh.v1.Absence
+	(*HistoryNote)(nil),         // 13: skein.mesh.v1.HistoryNote
+	(*HistoryPart)(nil),         // 14: skein.mesh.v1.HistoryPart
+	(*HistoryEntry)(nil),        // 15: skein.mesh.v1.HistoryEntry
+	(*HistoryResponse)(nil),     // 16: skein.mesh.v1.HistoryResponse
+	(*HistoryQuery)(nil),        // 17: skein.mesh.v1.HistoryQuery
+	(*ReadHistoryRequest)(nil),  // 18: skein.mesh.v1.ReadHistoryRequest
+	(*ReadHistoryResponse)(nil), // 19: skein.mesh.v1.ReadHistoryResponse
+	(*Subscriptions)(nil),       // 20: skein.mesh.v1.Subscriptions
+	(*AttachedEdges)(nil),       // 21: skein.mesh.v1.AttachedEdges
+	(*EdgeChange)(nil),          // 22: skein.mesh.v1.EdgeChange
+	(*AwaitedEdges)(nil),        // 23: skein.mesh.v1.AwaitedEdges
+	(*PeerResponse)(nil),        // 24: skein.mesh.v1.PeerResponse
+	(*EdgeCall)(nil),            // 25: skein.mesh.v1.EdgeCall
+	(*EdgeResponse)(nil),        // 26: skein.mesh.v1.EdgeResponse
+	(*Disconnect)(nil),          // 27: skein.mesh.v1.Disconnect
+	(*Disconnected)(nil),        // 28: skein.mesh.v1.Disconnected
+	(*PollRequest)(nil),         // 29: skein.mesh.v1.PollRequest
+	(*PollMessage)(nil),         // 30: skein.mesh.v1.PollMessage
+	(*PollResponse)(nil),        // 31: skein.mesh.v1.PollResponse
+	(*v1.Overrides)(nil),        // 32: skein.fleet.v1.Overrides
+	(*AbsentRouter)(nil),        // 33: skein.mesh.v1.AbsentRouter
+	(*Member)(nil),              // 34: skein.mesh.v1.Member
+	(*FormerRouters)(nil),       // 35: skein.mesh.v1.FormerRouters
+	(*Broadcast)(nil),           // 36: skein.mesh.v1.Broadcast
+	(*View)(nil),                // 37: skein.mesh.v1.View
+	(*Rounds)(nil),              // 38: skein.mesh.v1.Rounds
+	(*durationpb.Duration)(nil), // 39: google.protobuf.Duration
+	(*EndedRouter)(nil),         // 40: skein.mesh.v1.EndedRouter
+	(*Inspect)(nil),             // 41: skein.mesh.v1.Inspect
+	(*SetLogLevel)(nil),         // 42: skein.mesh.v1.SetLogLevel
+	(*SetSampling)(nil),         // 43: skein.mesh.v1.SetSampling
+	(*Reload)(nil),              // 44: skein.mesh.v1.Reload
+	(*Inspected)(nil),           // 45: skein.mesh.v1.Inspected
+	(*v11.NodeInfo)(nil),        // 46: skein.admin.v1.NodeInfo
+	(*v11.LogLevel)(nil),        // 47: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),         // 48: skein.mesh.v1.SamplingSet
+	(*v11.ReloadResult)(nil),    // 49: skein.admin.v1.ReloadResult
+	(*Connection)(nil),          // 50: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
@@ -3463,76 +3351,75 @@ var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	1,  // 2: skein.mesh.v1.AttachRequest.hello:type_name -> skein.mesh.v1.Hello
 	5,  // 3: skein.mesh.v1.AttachRequest.interest:type_name -> skein.mesh.v1.Interest
 	6,  // 4: skein.mesh.v1.AttachRequest.publishes:type_name -> skein.mesh.v1.Publish
-	27, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
-	33, // 6: skein.mesh.v1.AttachRequest.overrides:type_name -> skein.fleet.v1.Overrides
-	34, // 7: skein.mesh.v1.AttachRequest.absent:type_name -> skein.mesh.v1.AbsentRouter
-	35, // 8: skein.mesh.v1.AttachRequest.rivals:type_name -> skein.mesh.v1.Member
-	36, // 9: skein.mesh.v1.AttachRequest.former:type_name -> skein.mesh.v1.FormerRouters
-	37, // 10: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
+	26, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
+	32, // 6: skein.mesh.v1.AttachRequest.overrides:type_name -> skein.fleet.v1.Overrides
+	33, // 7: skein.mesh.v1.AttachRequest.absent:type_name -> skein.mesh.v1.AbsentRouter
+	34, // 8: skein.mesh.v1.AttachRequest.rivals:type_name -> skein.mesh.v1.Member
+	35, // 9: skein.mesh.v1.AttachRequest.former:type_name -> skein.mesh.v1.FormerRouters
+	36, // 10: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
 	0,  // 11: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
 	1,  // 12: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
-	38, // 13: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
-	37, // 14: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
+	37, // 13: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
+	36, // 14: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
 	7,  // 15: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	10, // 16: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
-	26, // 17: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
+	9,  // 16: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
+	25, // 17: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
 	3,  // 18: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
-	9,  // 19: skein.mesh.v1.AttachResponse.restriction:type_name -> skein.mesh.v1.Restriction
-	33, // 20: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
-	39, // 21: skein.mesh.v1.AttachResponse.rounds:type_name -> skein.mesh.v1.Rounds
-	1,  // 22: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
-	21, // 23: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
-	22, // 24: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
-	6,  // 25: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
-	37, // 26: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
-	15, // 27: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
-	17, // 28: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
-	18, // 29: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
-	14, // 30: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
-	13, // 31: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
-	12, // 32: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
-	23, // 33: skein.mesh.v1.PeerRequest.edge_changes:type_name -> skein.mesh.v1.EdgeChange
-	40, // 34: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
-	34, // 35: skein.mesh.v1.Absence.absent:type_name -> skein.mesh.v1.AbsentRouter
-	41, // 36: skein.mesh.v1.Absence.ended:type_name -> skein.mesh.v1.EndedRouter
-	18, // 37: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
-	16, // 38: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
-	37, // 39: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
-	37, // 40: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
-	1,  // 41: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
-	24, // 42: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
-	1,  // 43: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
-	1,  // 44: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
-	7,  // 45: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	28, // 46: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
-	30, // 47: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
-	42, // 48: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
-	43, // 49: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
-	44, // 50: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	45, // 51: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
-	29, // 52: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	32, // 53: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	46, // 54: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	47, // 55: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	48, // 56: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	49, // 57: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	50, // 58: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
-	51, // 59: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	31, // 60: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	31, // 61: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	4,  // 62: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	11, // 63: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	30, // 64: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	19, // 65: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	8,  // 66: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	25, // 67: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	32, // 68: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	20, // 69: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	66, // [66:70] is the sub-list for method output_type
-	62, // [62:66] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	32, // 19: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
+	38, // 20: skein.mesh.v1.AttachResponse.rounds:type_name -> skein.mesh.v1.Rounds
+	1,  // 21: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
+	20, // 22: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
+	21, // 23: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
+	6,  // 24: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
+	36, // 25: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
+	14, // 26: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
+	16, // 27: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
+	17, // 28: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
+	13, // 29: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
+	12, // 30: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
+	11, // 31: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
+	22, // 32: skein.mesh.v1.PeerRequest.edge_changes:type_name -> skein.mesh.v1.EdgeChange
+	39, // 33: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
+	33, // 34: skein.mesh.v1.Absence.absent:type_name -> skein.mesh.v1.AbsentRouter
+	40, // 35: skein.mesh.v1.Absence.ended:type_name -> skein.mesh.v1.EndedRouter
+	17, // 36: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
+	15, // 37: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
+	36, // 38: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
+	36, // 39: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
+	1,  // 40: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
+	23, // 41: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
+	1,  // 42: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
+	1,  // 43: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
+	7,  // 44: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	27, // 45: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
+	29, // 46: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
+	41, // 47: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
+	42, // 48: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
+	43, // 49: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
+	44, // 50: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
+	28, // 51: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	31, // 52: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	45, // 53: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	46, // 54: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	47, // 55: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	48, // 56: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	49, // 57: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
+	50, // 58: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	30, // 59: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	30, // 60: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 61: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	10, // 62: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	29, // 63: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	18, // 64: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	8,  // 65: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	24, // 66: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	31, // 67: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	19, // 68: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	65, // [65:69] is the sub-list for method output_type
+	61, // [61:65] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }
@@ -3544,16 +3431,16 @@ func file_skein_mesh_v1_mesh_proto_init() {
 	file_skein_mesh_v1_broadcast_proto_init()
 	file_skein_mesh_v1_inspect_proto_init()
 	file_skein_mesh_v1_view_proto_init()
-	file_skein_mesh_v1_mesh_proto_msgTypes[13].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[12].OneofWrappers = []any{
 		(*HistoryNote_Wanted)(nil),
 		(*HistoryNote_Absent)(nil),
 		(*HistoryNote_Receiving)(nil),
 		(*HistoryNote_Bypassed)(nil),
 		(*HistoryNote_BypassedGroup)(nil),
 	}
-	file_skein_mesh_v1_mesh_proto_msgTypes[15].OneofWrappers = []any{}
-	file_skein_mesh_v1_mesh_proto_msgTypes[18].OneofWrappers = []any{}
-	file_skein_mesh_v1_mesh_proto_msgTypes[25].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[14].OneofWrappers = []any{}
+	file_skein_mesh_v1_mesh_proto_msgTypes[17].OneofWrappers = []any{}
+	file_skein_mesh_v1_mesh_proto_msgTypes[24].OneofWrappers = []any{
 		(*EdgeCall_Disconnect)(nil),
 		(*EdgeCall_Poll)(nil),
 		(*EdgeCall_Cancel)(nil),
@@ -3563,7 +3450,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*EdgeCall_SetSampling)(nil),
 		(*EdgeCall_Reload)(nil),
 	}
-	file_skein_mesh_v1_mesh_proto_msgTypes[26].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[25].OneofWrappers = []any{
 		(*EdgeResponse_Disconnected)(nil),
 		(*EdgeResponse_Poll)(nil),
 		(*EdgeResponse_Inspected)(nil),
@@ -3578,7 +3465,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_mesh_proto_rawDesc), len(file_skein_mesh_v1_mesh_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   32,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -253,9 +253,7 @@ type SiteStatus struct {
 	Invalidations uint64 `protobuf:"varint,5,opt,name=invalidations,proto3" json:"invalidations,omitempty"`
 	// Rules is equal in sites whose namespaces have the same rules for access, and histories for the
 	// same topics.
-	Rules string `protobuf:"bytes,6,opt,name=rules,proto3" json:"rules,omitempty"`
-	// ReturnsFences is always set. Only 0.14.0 reads it.
-	ReturnsFences bool `protobuf:"varint,7,opt,name=returns_fences,json=returnsFences,proto3" json:"returns_fences,omitempty"`
+	Rules         string `protobuf:"bytes,6,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -330,13 +328,6 @@ func (x *SiteStatus) GetRules() string {
 		return x.Rules
 	}
 	return ""
-}
-
-func (x *SiteStatus) GetReturnsFences() bool {
-	if x != nil {
-		return x.ReturnsFences
-	}
-	return false
 }
 
 // SiteSender is a router that has not sent its last message.
@@ -631,7 +622,7 @@ const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x16\n" +
 	"\x06sender\x18\x02 \x01(\tR\x06sender\x12\x14\n" +
 	"\x05group\x18\x03 \x01(\rR\x05group\x12\x16\n" +
-	"\x06number\x18\x04 \x01(\x04R\x06number\"\xea\x01\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\"\xc9\x01\n" +
 	"\n" +
 	"SiteStatus\x12\x18\n" +
 	"\arouters\x18\x01 \x03(\tR\arouters\x123\n" +
@@ -639,8 +630,7 @@ const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\x05ended\x18\x03 \x01(\bR\x05ended\x12\x14\n" +
 	"\x05store\x18\x04 \x01(\tR\x05store\x12$\n" +
 	"\rinvalidations\x18\x05 \x01(\x04R\rinvalidations\x12\x14\n" +
-	"\x05rules\x18\x06 \x01(\tR\x05rules\x12%\n" +
-	"\x0ereturns_fences\x18\a \x01(\bR\rreturnsFences\"y\n" +
+	"\x05rules\x18\x06 \x01(\tR\x05rulesJ\x04\b\a\x10\b\"y\n" +
 	"\n" +
 	"SiteSender\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x16\n" +
