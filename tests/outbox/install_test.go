@@ -114,7 +114,8 @@ func TestFunctionStaysWithItsOutbox(t *testing.T) {
 	s.exec(tasks, recipe(t), "INSERT INTO tasks VALUES (1, 1)")
 	s.expectWarnings("keeps publishing to public.skein_outbox")
 	s.expectTopics("public", "project:1")
-	expectOutput(t, s.migrate("&schema=skein"), "warning: skein.changed() keeps publishing to public.skein_outbox")
+	output := s.migrateWithCode("&schema=skein", 1)
+	expectOutput(t, output, "warning: skein.changed() keeps publishing to public.skein_outbox")
 	s.exec("DROP TABLE public.skein_outbox")
 	s.migrate("&schema=skein")
 	s.follow(change{"DELETE FROM tasks", "project:1", ""})
@@ -194,7 +195,7 @@ func TestInstallationByOtherRoles(t *testing.T) {
 	s.exec("GRANT USAGE ON SCHEMA skein TO stranger")
 	expectOutput(t, s.migrate("&schema=skein&role=stranger"), "the trigger function is skein.changed()")
 	s.exec("DROP FUNCTION skein.changed")
-	expectOutput(t, s.migrate("&schema=skein&role=stranger"), "warning: cannot install the trigger function")
+	expectOutput(t, s.migrateWithCode("&schema=skein&role=stranger", 1), "warning: cannot install the trigger function")
 
 	// The function of a superuser would give its rights to the triggers of the outbox's owner.
 	s.as("postgres").migrate("&schema=skein")
@@ -219,9 +220,9 @@ func TestInstallationByOtherRoles(t *testing.T) {
 	// The function is never in public, and the remedies of the reference work.
 	d.exec("CREATE ROLE skein")
 	s = d.emptyApp(t, "")
-	expectOutput(t, s.migrate("&role=writer"), "would receive the new tables of the role skein")
+	expectOutput(t, s.migrateWithCode("&role=writer", 1), "would receive the new tables of the role skein")
 	d.exec("DROP ROLE skein")
-	expectOutput(t, s.migrate("&role=writer"), "warning: cannot install the trigger function skein.changed()")
+	expectOutput(t, s.migrateWithCode("&role=writer", 1), "warning: cannot install the trigger function skein.changed()")
 	if s.number("SELECT count(*) FROM pg_proc WHERE proname = 'changed'") != 0 {
 		t.Error("the function is in another schema")
 	}

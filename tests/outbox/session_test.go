@@ -77,9 +77,14 @@ func (s *session) startMigration(parameters string) *program {
 // migrate returns the output of a migration that must succeed.
 func (s *session) migrate(parameters string) string {
 	s.tb.Helper()
+	return s.migrateWithCode(parameters, 0)
+}
+
+func (s *session) migrateWithCode(parameters string, want int) string {
+	s.tb.Helper()
 	p := s.startMigration(parameters)
-	if code := p.end(0); code != 0 {
-		s.tb.Fatalf("exit code %d", code)
+	if code := p.end(0); code != want {
+		s.tb.Fatalf("got the exit code %d, want %d", code, want)
 	}
 	return p.output.String()
 }

@@ -105,7 +105,8 @@ func TestConns(t *testing.T) {
 		{"--limit 2", &adminv1.ListConnectionsRequest{PageSize: 2}},
 	} {
 		got := skein(t, env, "", append([]string{"conns"}, strings.Fields(c.args)...)...)
-		if got.code != 0 || !proto.Equal(f.asked, c.want) {
+		partial := strings.Contains(got.stdout, "No response from e3")
+		if (got.code == 1) != partial || got.stderr != "" || !proto.Equal(f.asked, c.want) {
 			t.Errorf("%s: exit %d, asked %v\n%s", c.args, got.code, f.asked, got.stderr)
 		}
 	}
@@ -126,6 +127,17 @@ func TestTopic(t *testing.T) {
 	_, env := administering(t)
 	compare(t, "topic.txt", skein(t, env, "", "topic", "room:1").stdout+"\n"+skein(t, env, "", "topic", "empty").stdout)
 	compare(t, "topic.json", skein(t, env, "", "topic", "room:1", "-o", "json").stdout)
+}
+
+func TestAReportThatLacksAProcessEndsWithAnError(t *testing.T) {
+	_, env := administering(t)
+	for args, want := range map[string]int{
+		"conns --slow": 1, "conns --slow -o json": 1, "conns --topic empty": 0, "topic room:1": 1, "topic empty": 0,
+	} {
+		if got := skein(t, env, "", strings.Fields(args)...); got.code != want || got.stdout == "" {
+			t.Errorf("%s: got exit %d, want %d with a report\n%s%s", args, got.code, want, got.stdout, got.stderr)
+		}
+	}
 }
 
 func TestLogLevel(t *testing.T) {

@@ -225,7 +225,7 @@ func TestNoServer(t *testing.T) {
 func TestTheFirstThatRespondsIsCalled(t *testing.T) {
 	_, env := administering(t)
 	env["SKEIN_ROUTER"] = unusedAddress(t) + "," + env["SKEIN_ROUTER"]
-	if got := skein(t, env, "", "topic", "t"); got.code != 0 {
+	if got := skein(t, env, "", "topic", "empty"); got.code != 0 {
 		t.Errorf("exit %d\n%s", got.code, got.stderr)
 	}
 }

@@ -83,7 +83,7 @@ func connsQuery(
 		list, err := listConns(ctx, api, &adminv1.ListConnectionsRequest{
 			Topic: f.topic, User: f.user, MinQueueBytes: uint64(f.slow), Edge: f.edge, PageSize: f.limit, //nolint:gosec // never negative
 		})
-		return output.Report{Value: list, Text: list.text()}, err
+		return output.Report{Value: list, Text: list.text(), Partial: len(list.Unresponsive) > 0}, err
 	}, p.Err()
 }
 

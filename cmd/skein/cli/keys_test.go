@@ -58,6 +58,9 @@ func TestGossipKeys(t *testing.T) {
 			if test.fake.rotation != nil {
 				compare(t, "keys-"+name+".txt", got.stdout)
 			}
+			if list := skein(t, env, "", "keys", "list"); (list.code == 1) != (name == "stopped") {
+				t.Errorf("got exit %d for the list\n%s", list.code, list.stdout)
+			}
 			if name == "stopped" {
 				compare(t, "keys-list.txt", skein(t, env, "", "keys", "list").stdout)
 				compare(t, "keys-list.json", skein(t, env, "", "keys", "list", "-o", "json").stdout)

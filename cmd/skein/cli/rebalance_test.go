@@ -241,6 +241,15 @@ func TestApplyFollowsThePlan(t *testing.T) {
 	}
 }
 
+func TestApplyFailsIfItsPlanIsStopped(t *testing.T) {
+	f := unlevel()
+	f.records[0].Outcome = "stopped: an edge drains"
+	got := skein(t, planned(t, f), "", "rebalance", "apply", "--interval=1ms")
+	if got.code != 1 || !strings.Contains(got.stdout, "stopped: an edge drains") {
+		t.Errorf("got exit %d, want 1 with the outcome\n%s%s", got.code, got.stdout, got.stderr)
+	}
+}
+
 func TestApplyThatHasNothingToDo(t *testing.T) {
 	f := &fakePlanner{plan: &fleetv1.Plan{}}
 	if got := skein(t, planned(t, f), "", "rebalance", "apply"); got.code != 0 || !strings.Contains(got.stdout, "To move: nothing") {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -32,7 +33,8 @@ func topicCommand(out *output.Printer, api *command.Client) *cobra.Command {
 					t = newTopic(resp)
 					return err
 				})
-				return output.Report{Value: t, Text: t.text()}, err
+				partial := slices.ContainsFunc(t.Receivers, func(r receiver) bool { return r.Problem != "" })
+				return output.Report{Value: t, Text: t.text(), Partial: partial}, err
 			})
 		},
 	}

@@ -51,7 +51,7 @@ func traceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 				}
 				return out.Show(cmd.Context(), w, func(ctx context.Context) (output.Report, error) {
 					s, err := askSampling(ctx, api, f.node, currentSampling)
-					return output.Report{Value: s, Text: s.text()}, err
+					return output.Report{Value: s, Text: s.text(), Partial: s.failed()}, err
 				})
 			}
 
@@ -108,8 +108,7 @@ func setSampling(
 		return err
 	}
 
-	failed := slices.ContainsFunc(s.Nodes, func(n nodeSampling) bool { return n.Problem != "" })
-	return out.PrintVerdict(!failed, s, s.text()...)
+	return out.PrintVerdict(!s.failed(), s, s.text()...)
 }
 
 // askSampling calls every router and edge, or one node, for its sampling.
@@ -170,6 +169,10 @@ func choose(all []command.Process, node string) ([]command.Process, error) {
 type sampling struct {
 	Nodes  []nodeSampling   `json:"nodes"`
 	Losses []doctor.Finding `json:"losses,omitempty"` // of spans
+}
+
+func (s sampling) failed() bool {
+	return slices.ContainsFunc(s.Nodes, func(n nodeSampling) bool { return n.Problem != "" })
 }
 
 func (s sampling) failedAt(id string) bool {

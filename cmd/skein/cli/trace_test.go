@@ -124,7 +124,11 @@ func TestTraceSample(t *testing.T) {
 func TestTraceSampled(t *testing.T) {
 	all, env := samplingFleet(t)
 	all.old = "e1"
-	compare(t, "trace.txt", skein(t, env, "", "trace").stdout)
+	partial := skein(t, env, "", "trace")
+	compare(t, "trace.txt", partial.stdout)
+	if partial.code != 1 {
+		t.Errorf("got exit %d without the shares of e1, want 1", partial.code)
+	}
 	compare(t, "trace.json", skein(t, env, "", "trace", "--node", "e2", "-o", "json").stdout)
 }
 

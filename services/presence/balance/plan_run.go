@@ -124,6 +124,9 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 	p.setWeights(f)
 }
 
+// Balanced begins the outcome of each run that has reached its goal.
+const Balanced = "balanced"
+
 // outcome returns the result of the run, or "" if it continues.
 func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 	moves := movesOf(f.nodes)
@@ -144,13 +147,13 @@ func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 	case moves == 0 && p.leavesSurplus(f):
 		return "stopped: no load balancer reads the weights; " + extremes(f)
 	case moves == 0:
-		return "balanced"
+		return Balanced
 	case f.emptying():
 		return ""
 	case waits && near(f) && p.plan.moved > 0:
-		return "balanced except for " + counted(moves, "connection")
+		return Balanced + " except for " + counted(moves, "connection")
 	case moves <= p.worth(f) && p.plan.late():
-		return "balanced except for " + counted(moves, "connection") + ", because clients connect and disconnect"
+		return Balanced + " except for " + counted(moves, "connection") + ", because clients connect and disconnect"
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -103,7 +104,8 @@ func keysListCommand(out *output.Printer, api *command.Client) *cobra.Command {
 					return fmt.Errorf("list keys: %w", err)
 				}
 				members := keysOf(resp.GetMembers())
-				return out.Print(members, output.RowsOr(members, "No members."))
+				partial := slices.ContainsFunc(members, func(m memberKeys) bool { return len(m.Keys) == 0 })
+				return out.PrintVerdict(!partial, members, output.RowsOr(members, "No members."))
 			})
 		},
 	}

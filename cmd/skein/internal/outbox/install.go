@@ -1,5 +1,11 @@
 package outbox
 
+import (
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
 // changedSQL installs the trigger function for the table skein_outbox in the search path. It locks no table, and
 // writes nothing if the function is current. Readers do not need the function, so a role that may not install it
 // gets only a warning.
@@ -42,7 +48,7 @@ BEGIN
   FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
   WHERE nspname = home AND proname = 'changed' AND pronargs = 0;
   IF NOT installed.is_own THEN
-    RAISE WARNING USING MESSAGE = concat('the trigger function is not installed, because another function is named ',
+    RAISE WARNING USING MESSAGE = concat('` + adoptedWarning + `',
       signature, '; rename that one');
     RETURN;
   END IF;
@@ -76,7 +82,7 @@ BEGIN
   LOOP
     EXECUTE concat('REVOKE ALL ON FUNCTION ', signature, ' FROM ', role);
   END LOOP;
-  RAISE NOTICE USING MESSAGE = 'the trigger function is ' || signature;
+  RAISE NOTICE USING MESSAGE = '` + installedNotice + `' || signature;
 EXCEPTION WHEN insufficient_privilege THEN
   RAISE WARNING USING MESSAGE = concat('cannot install the trigger function ', signature, ': ', SQLERRM,
     '; run this as ', owner, ', who needs CREATE on the schema ', home,
@@ -84,3 +90,17 @@ EXCEPTION WHEN insufficient_privilege THEN
 END
 $install$;
 `
+
+// With these messages, [changedSQL] leaves the function as it should be. An application may have adopted it.
+const (
+	installedNotice = "the trigger function is "
+	adoptedWarning  = "the trigger function is not installed, because another function is named "
+)
+
+// confirmsFunction reports whether a notice is one of these.
+func confirmsFunction(notice *pgconn.Notice) bool {
+	if notice.SeverityUnlocalized == "WARNING" {
+		return strings.HasPrefix(notice.Message, adoptedWarning)
+	}
+	return strings.HasPrefix(notice.Message, installedNotice)
+}

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -35,7 +36,11 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 		fmt.Fprintln(out, "warning: the certificate of the database is not checked; "+checkCertificate)
 	}
 
-	server.ConnConfig.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) { printNotice(out, notice) }
+	hasFunction := false
+	server.ConnConfig.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) {
+		printNotice(out, notice)
+		hasFunction = hasFunction || confirmsFunction(notice)
+	}
 	conn, err := pgx.ConnectConfig(ctx, server.ConnConfig)
 	if err != nil {
 		return explain(err)
@@ -63,6 +68,9 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 
 	warnOfPublicRoles(ctx, conn, server, out)
 	_, err = fmt.Fprintln(out, "skein_outbox has format 2")
+	if !hasFunction {
+		return errors.New("the table is ready, but its trigger function is not; follow the warning, and run this again")
+	}
 	return err
 }
 

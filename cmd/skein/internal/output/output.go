@@ -57,11 +57,13 @@ func (p *Printer) Flush() {
 type Report struct {
 	Value any
 	Text  []any
+
+	Partial bool // a process has not responded, so a command that prints the report once ends with exit code 1
 }
 
 // Print writes the result of a command.
 func (p *Printer) Print(value any, text ...any) error {
-	return p.write(p.Stdout, Report{value, text}, "  ")
+	return p.write(p.Stdout, Report{Value: value, Text: text}, "  ")
 }
 
 // PrintVerdict is Print for a command that ends with exit code 1 unless its result is ok.
@@ -82,7 +84,7 @@ func (p *Printer) Printing(text func() string) func(*cobra.Command, []string) er
 
 // PrintEach writes one of several results: in JSON output each takes one line.
 func (p *Printer) PrintEach(value any, text ...any) error {
-	return p.write(p.Stdout, Report{value, text}, "")
+	return p.write(p.Stdout, Report{Value: value, Text: text}, "")
 }
 
 func (p *Printer) write(w io.Writer, r Report, indent string) error {

@@ -32,7 +32,7 @@ func (p *Printer) Show(ctx context.Context, w Watcher, query func(context.Contex
 		if err != nil {
 			return err
 		}
-		return p.write(p.Stdout, r, "  ")
+		return p.PrintVerdict(!r.Partial, r.Value, r.Text...)
 	}
 
 	if w.interval <= 0 {
@@ -57,7 +57,7 @@ func (p *Printer) Show(ctx context.Context, w Watcher, query func(context.Contex
 
 // retrying is the output for a query that failed and is repeated.
 func retrying(err error) Report {
-	return Report{map[string]string{"error": err.Error()}, []any{"Retrying: " + err.Error()}}
+	return Report{Value: map[string]string{"error": err.Error()}, Text: []any{"Retrying: " + err.Error()}}
 }
 
 func (p *Printer) showAgain(r Report) error {

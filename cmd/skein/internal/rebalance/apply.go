@@ -2,13 +2,16 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/balance"
 )
 
 func applyCommand(out *output.Printer, api *command.Client) *cobra.Command {
@@ -98,6 +101,9 @@ func (w *planWatch) update(ctx context.Context, c command.Fleet) (output.Update,
 	ended := len(records) > 0 && records[0].Number == w.number
 	if ended {
 		progress.Line = "Done: " + records[0].String()
+		if !strings.HasPrefix(records[0].Outcome, balance.Balanced) {
+			progress.Failure = errors.New("the plan has ended before the fleet was balanced")
+		}
 	}
 	progress.Done = ended || w.withoutPlan >= confirmations
 	return progress, nil

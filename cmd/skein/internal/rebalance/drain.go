@@ -2,6 +2,7 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -99,7 +100,8 @@ func (d *drainTracker) update(edges []*fleetv1.Edge) output.Update {
 		return output.Update{Line: d.edge + " has left the fleet.", View: view, Done: true}
 	}
 	view.Doubt = fmt.Sprintf("%s stopped reporting with %s", d.edge, output.Counted(d.held, "connection"))
-	return output.Update{Line: view.Doubt + ". If it still runs, it may have some left.", View: view, Done: true}
+	line := view.Doubt + ". If it still runs, it may have some left."
+	return output.Update{Line: line, View: view, Done: true, Failure: errors.New("the drain is not confirmed")}
 }
 
 // drainView is the progress of a drain.

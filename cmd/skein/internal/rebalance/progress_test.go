@@ -157,7 +157,8 @@ func TestDrainDoesNotTakeASilentEdgeForEmpty(t *testing.T) {
 		}
 	}
 	want := drainView{Edge: "e1", State: "gone", Doubt: "e1 stopped reporting with 30 connections"}
-	if got := d.update(nil); !got.Done || got.View != want || !strings.HasPrefix(got.Line, want.Doubt) {
+	got := d.update(nil)
+	if !got.Done || got.Failure == nil || got.View != want || !strings.HasPrefix(got.Line, want.Doubt) {
 		t.Errorf("got %+v", got)
 	}
 }

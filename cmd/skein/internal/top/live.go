@@ -113,10 +113,15 @@ func Plain(ctx context.Context, feed Feed, out io.Writer, once bool) error {
 	if once && !shown && h.fleet != nil {
 		show()
 	}
-	if ctx.Err() != nil || errors.Is(err, context.Canceled) {
-		return nil
+
+	ended := ctx.Err() != nil || errors.Is(err, context.Canceled)
+	switch {
+	case !ended:
+		return err
+	case once && !shown:
+		return errors.New("presence has not reported the fleet in time")
 	}
-	return err
+	return nil
 }
 
 // rated reports whether every edge has a rate, which needs two reports.

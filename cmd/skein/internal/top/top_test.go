@@ -221,6 +221,15 @@ func TestPlain(t *testing.T) {
 	}
 }
 
+func TestPlainOnceFailsWithoutASample(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	var out strings.Builder
+	if err := Plain(ctx, feedOf(context.DeadlineExceeded), &out, true); err == nil {
+		t.Errorf("got no error and %q", out.String())
+	}
+}
+
 func TestLive(t *testing.T) {
 	in, press := newPipe(t)
 	var out strings.Builder
