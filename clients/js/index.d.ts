@@ -21,7 +21,7 @@ export interface ClientOptions {
   expectedUser?: string | number;
   /** Where to get a token. The client asks again when the token expires or is refused, and after a failure. */
   getToken?: GetToken;
-  /** Keeps unsent messages and cursors across a reload, such as `localStorage`. */
+  /** Keeps unsent messages across a reload, such as `localStorage`. */
   store?: Store;
   /** The parameters of the URL, for your connect handler. */
   params?: Params;
@@ -192,7 +192,7 @@ export interface JoinOptions {
   onRestore?: (message: RestoredMessage) => void;
   /** Receives the errors of this handle instead of `onError` of the client. */
   onError?: (error: unknown) => void;
-  /** Set it to false if the page does not keep its own state, and so needs `onLoad` at each start. The default is true. */
+  /** Stores the cursor, so that a later `join` continues there without `onLoad`. Set it only if the app stores its state too. The default is false. */
   storeCursor?: boolean;
   /** The position of the state that the page already has. */
   since?: string | null;
@@ -364,7 +364,7 @@ export interface RestoredMessage {
 }
 
 export interface PersistOptions {
-  /** Set it to false if the page does not keep its own state, and so needs `onLoad` at each start. The default is true. */
+  /** Stores the cursor of `resume`, so that a later channel continues there without `onLoad`. Set it only if the app stores its state too. The default is false. */
   cursor?: boolean;
   /** The beginning of the keys in the store. The default is `skein`. */
   prefix?: string;
@@ -375,8 +375,8 @@ export interface PersistOptions {
 }
 
 /**
- * Keeps the unsent messages of `send` and the cursor of `resume` in a store, so that they survive
- * a reload. Call it before `channel.join()`.
+ * Keeps the unsent messages of `send` in a store, so that they survive a reload.
+ * Call it before `channel.join()`.
  */
 export function persist(channel: ResumableChannel, store: Store, options?: PersistOptions): void;
 

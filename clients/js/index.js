@@ -600,6 +600,15 @@ var Reader = class {
   get cursor() {
     return this.incomplete ? this.complete : this.handled;
   }
+  get nextCursor() {
+    return this.incomplete ? this.complete : this.current?.position ?? this.handled;
+  }
+  get storesCursor() {
+    return this.stored && this.placed && (this.current?.isHeard || this.listens());
+  }
+  afterListeners(onEnd) {
+    if (this.current) this.current.onEnd = onEnd;
+  }
   continueAt(position) {
     this.received = this.handled = this.complete = position;
     this.started ||= position !== null;
@@ -661,8 +670,11 @@ var Reader = class {
   }
   handle(message) {
     const done = () => {
-      this.current = null;
       if (message.position !== void 0) this.handled = message.position;
+      const hasStoppedListening = this.storesCursor && !this.listens();
+      if (hasStoppedListening) this.onProgress();
+      this.current = null;
+      message.onEnd?.(!message.hasFailed);
     };
     this.current = message;
     const promises = this.callListeners(message);
@@ -677,11 +689,13 @@ var Reader = class {
     const { event, payload, position = this.handled } = message;
     const before = this.cursor;
     const fail = (error) => {
+      message.hasFailed = true;
       this.failed(this.ordered ? this.cursor : before);
       this.report(error);
     };
     if (event === void 0) return [];
     const listeners = guarded(fail, () => this.listenersOf(event)) ?? [];
+    message.isHeard = listeners.length > 0;
     return listeners.flatMap((listener) => {
       try {
         const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
@@ -697,6 +711,10 @@ var Reader = class {
     if (this.onLoad.exists) this.onLoad.request();
     else this.hasFailedMessage = true;
     this.onProgress();
+  }
+  failedEarlier(before) {
+    this.complete = before;
+    this.failed(before);
   }
   reload(loader) {
     this.complete = null;
@@ -793,7 +811,7 @@ var Screen = class {
       },
       hasLostLogin: () => channel.connection.identity.hasLostLogin,
       ordered: !hook?.stock,
-      stored: options.storeCursor ?? true,
+      stored: options.storeCursor ?? false,
       onProgress: () => this.progressed()
     });
     const earlier = hook?.component.login;
@@ -887,6 +905,7 @@ var Screen = class {
     if (this.left) return;
     this.left = true;
     if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
+    this.channel.store?.saveLastCursor([this.reader]);
     this.reader.close();
     this.unwatch?.();
     this.topic.remove(this);
@@ -1126,6 +1145,7 @@ var SharedTopic = class {
     this.channel.join();
   }
   close() {
+    this.channel.store?.saveLastCursor([...this.channel.readers]);
     this.channel.store?.close();
     this.channel.outbox.clear("client closed");
     for (const screen of this.screens) screen.reader.close();
@@ -2193,7 +2213,7 @@ var LiveList = class {
       });
       return loading;
     };
-    const screen = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
+    const screen = join({ params, onRestore, onLoad, onError: this.report });
     const channel = handleOf(screen);
     screen.onProgress = () => {
       this.watchHold(screen.reader.waiting);
@@ -2871,7 +2891,7 @@ var LiveQuery = class {
   addTopic(topic) {
     const { params } = this.options;
     const onLoad = () => this.invalidate(this.connection.connector.skippedPause.lead);
-    const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
+    const screen = this.join(topic, { params, onLoad, onError: this.report });
     const channel = handleOf(screen);
     screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
     channel.on(changeEvent, () => {
@@ -4062,6 +4082,35 @@ var Authors = class {
   }
 };
 
+// src/store/cursor-item.js
+var holds = /* @__PURE__ */ new WeakMap();
+var CursorItem = class extends Item {
+  get hold() {
+    return holds.get(this.store)?.get(this.key);
+  }
+  load() {
+    return this.hold ? Promise.resolve(this.hold.latest) : super.load();
+  }
+  save(value) {
+    if (this.hold) this.hold.latest = value;
+    else super.save(value);
+  }
+  holdAt(before) {
+    const ofStore = holds.get(this.store) ?? /* @__PURE__ */ new Map();
+    const hold = this.hold ?? { before, latest: before, listeners: 0, onFailure: /* @__PURE__ */ new Set() };
+    holds.set(this.store, ofStore.set(this.key, hold));
+    hold.listeners++;
+    return (succeeded) => {
+      hold.listeners--;
+      const hasFailedEarlier = this.hold !== hold;
+      if (hasFailedEarlier || succeeded && hold.listeners > 0) return;
+      ofStore.delete(this.key);
+      if (succeeded) return this.save(hold.latest);
+      for (const undo of hold.onFailure) undo(hold.before);
+    };
+  }
+};
+
 // src/store/key-index.js
 var runLength = 36 ** 2;
 var step = 8;
@@ -4385,10 +4434,12 @@ var ChannelStore = class {
     this.sources = [...oldPages.reverse(), ...this.messageSets];
     this.tabs = new Tabs(`${prefix}:${topic}`, report, (ending) => this.endedElsewhere(ending));
     this.authors = new Authors(identity, expected === null ? new Item(store, `${prefix}:user`, report) : null);
-    this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
+    this.cursorItems = (cursor ? prefixes : []).map((start) => new CursorItem(store, `${start}:cursor:${topic}`, report));
     this.sharedCursor = null;
     this.cursor = null;
     this.cursorUsed = false;
+    this.successor = null;
+    this.onHoldFailure = (before) => this.takeBack(before);
     this.slots = /* @__PURE__ */ new Map();
     this.seen = /* @__PURE__ */ new Set();
     this.time = 0;
@@ -4415,6 +4466,7 @@ var ChannelStore = class {
   async load() {
     const { authors, cursorItems } = this;
     const { savedLogin } = authors;
+    cursorItems[0]?.hold?.onFailure.add(this.onHoldFailure);
     const reads = Promise.all([authors.item?.load(), loadAll(this.sources), loadAll(cursorItems)]);
     const [user, lists = [], cursors = []] = await this.inTime(reads) ?? [];
     authors.loaded(user, savedLogin);
@@ -4614,13 +4666,13 @@ var ChannelStore = class {
     if (!reader.started) {
       cursor.position = stored.cursor;
       reader.continueAt(stored.cursor);
+      this.successor = this.cursorItems[0].hold ? reader : null;
     }
     return true;
   }
-  saveCursor() {
+  saveCursor(cursorOf = (reader) => reader.cursor) {
     const { cursor, login, readers } = this.owner;
-    const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
-    const positions = storing.map((reader) => reader.cursor);
+    const positions = [...readers].filter((reader) => reader.storesCursor).map(cursorOf);
     if (this.cursorItems.length === 0 || !cursor || positions.length === 0) return;
     const { connections } = cursor;
     const next = { ...this.authors.authorOf(login), cursor: cursor.earliest(positions), connections };
@@ -4631,6 +4683,22 @@ var ChannelStore = class {
     this.cursorItems[0].save(this.cursor);
     this.sharedCursor?.save(null);
     this.sharedCursor = null;
+  }
+  saveLastCursor(leaving) {
+    const [item] = this.cursorItems;
+    const running = leaving.filter((reader) => reader.storesCursor && reader.nextCursor !== reader.cursor);
+    if (!item || running.length === 0) return;
+    this.saveCursor();
+    for (const reader of running) reader.afterListeners(item.holdAt(this.cursor));
+    item.hold?.onFailure.add(this.onHoldFailure);
+    this.saveCursor((reader) => running.includes(reader) ? reader.nextCursor : reader.cursor);
+  }
+  takeBack(before) {
+    const { authors, successor } = this;
+    this.cursor = before;
+    this.successor = null;
+    const isSameUser = before !== null && authors.identity.compare(authors.loginOf(before)) !== "other";
+    if (isSameUser) successor?.failedEarlier(before.cursor);
   }
 };
 var loadAll = (sources, listed) => Promise.all(sources.map((source) => source.load(listed)));
@@ -6237,7 +6305,9 @@ var Client = class {
     connection.identity.close();
     for (const topic of this.topics.values()) topic.close();
     connection.disconnect();
-    if (store) await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
+    if (!store) return;
+    await Promise.resolve();
+    await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
   }
 };
 function wireFor(url, options) {
@@ -6702,7 +6772,7 @@ function send(channel, event, payload, options = {}) {
   });
 }
 function persist(channel, store, options = {}) {
-  const { cursor, prefix, onRestore, onError } = options;
+  const { cursor = false, prefix, onRestore, onError } = options;
   warnOfUnknown("persist", options);
   if (channel.joinedOnce) {
     throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);

@@ -102,7 +102,7 @@ var Member = class {
     this.options = options;
     this.channel = null;
     this.state = null;
-    this.position = options.since ?? null;
+    this.previous = { cursor: options.since ?? null };
     this.login = void 0;
     this.known = /* @__PURE__ */ new WeakSet();
     this.subscribe = (render) => {
@@ -116,7 +116,7 @@ var Member = class {
         render();
       });
       return () => {
-        this.position = channel.cursor;
+        this.previous = channel;
         this.channel = this.state = null;
         channel.leave();
       };
@@ -166,8 +166,7 @@ function statusOf({ state, error }) {
 }
 function optionsOf(member) {
   return {
-    since: member.position,
-    storeCursor: false,
+    since: member.previous.cursor,
     params: () => member.options.params ?? {},
     onRestore: member.options.onRestore && ((message) => member.restore(message)),
     get onError() {

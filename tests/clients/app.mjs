@@ -94,9 +94,9 @@ export class App {
     this.do("disconnect");
   }
 
-  /** open begins to join a topic. */
+  /** open begins to join a topic, and lets the store keep its cursor. */
   open(topic, fields) {
-    this.do("join", { topic, params: {}, ...fields });
+    this.do("join", { topic, params: {}, store_cursor: true, ...fields });
   }
 
   /** screen begins to join a topic for a further screen. */
@@ -115,7 +115,7 @@ export class App {
 
   /** leave also gives up the unsent messages. */
   leave(topic) {
-    this.do("leave", { topic, discard: this.scene.shared });
+    this.do("leave", { topic, discard: true });
   }
 
   /** send takes ids, or payloads. */

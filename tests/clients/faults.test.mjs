@@ -89,6 +89,14 @@ const faults = {
     replace: ["if (!discard) return;", ""],
     scenario: "closed screen goes out", complaint: /must succeed, but it failed with "channel closed"/,
   },
+  "the cursor is stored unless the app refuses": {
+    replace: ["{ cursor = false, prefix,", "{ cursor = true, prefix,"],
+    scenario: "each start loads", complaint: /must report "load"/,
+  },
+  "a listener that leaves does not move the stored cursor": {
+    replace: ["this.channel.store?.saveLastCursor([this.reader]);", ""],
+    scenario: "whose listener leaves is handled once", complaint: /must pass the listener/,
+  },
   "a further screen lets the others load again": {
     replace: ["this.channel.readers.add(screen.reader);", "for (const { onLoad } of this.channel.readers) onLoad.start(); this.channel.readers.add(screen.reader);"],
     scenario: "two screens share one join", complaint: /must not let the first one load again/,

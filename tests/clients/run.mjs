@@ -57,8 +57,9 @@ async function play(setting, name, scenario, ...args) {
 }
 
 async function playInEachMode([name, scenario]) {
-  const hasTwo = driver.features.includes("screens") && !featuresOf(scenario).includes("screens") && !missingFor(scenario);
-  await Promise.all([play({}, name, scenario), hasTwo && play({ shared: true }, `${name} (shared)`, scenario)]);
+  const hasTwo = driver.features.includes("phoenix") && !featuresOf(scenario).includes("screens") && !missingFor(scenario);
+  const shared = driver.features.includes("screens");
+  await Promise.all([play({ shared }, name, scenario), hasTwo && play({}, `${name} (phoenix)`, scenario)]);
 }
 
 async function playRandomApps() {
@@ -77,7 +78,10 @@ async function playAll() {
   if (chosen.length + appSeeds.length > 0) await steady.start();
   const playing = Promise.all([...chosen.map(playInEachMode), playRandomApps()]);
   if (seeds.length > 0) await breakable.start({ breakable: true });
-  for (const seed of seeds) await play({ stage: breakable, shared: driver.features.includes("screens") && seed % 2 === 1 }, `random: seed ${seed}`, random, seed);
+  for (const seed of seeds) {
+    const usesPhoenix = driver.features.includes("phoenix") && seed % 2 === 0;
+    await play({ stage: breakable, shared: driver.features.includes("screens") && !usesPhoenix }, `random: seed ${seed}`, random, seed);
+  }
   await playing;
   console.log(`${results.ok} passed, ${results.FAIL} failed, ${results.skip} skipped`);
   return results.FAIL > 0 ? 1 : 0;

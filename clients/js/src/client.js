@@ -262,7 +262,10 @@ class Client {
     connection.identity.close();
     for (const topic of this.topics.values()) topic.close();
     connection.disconnect();
-    if (store) await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
+    if (!store) return;
+
+    await Promise.resolve(); // a listener that has called close returns first, and its cursor is among the writes
+    await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
   }
 }
 

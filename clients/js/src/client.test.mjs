@@ -16,7 +16,7 @@ test("a store that 0.4.0 has written opens whole, and new messages follow its ol
   const store = new Storage(Object.entries(JSON.parse(readFileSync(new URL("testing/store-0.4.0.json", import.meta.url)))));
   const old = [...range(40).map((n) => ({ n, text: "é😀" })), Uint8Array.of(0, 255, 7).buffer];
   const app = new App(t, { store });
-  await app.client.join("room:1", { onLoad: assert.fail }).enqueue("m", { n: 40 }).stored;
+  await app.client.join("room:1", { storeCursor: true, onLoad: assert.fail }).enqueue("m", { n: 40 }).stored;
   assert.deepEqual(await restoredFrom(t, store), [...old, { n: 40 }]);
   assert.deepEqual(await app.accept("s:1:7"), { _skein: { since: "s:1:7", connections: ["e/1/1"] } });
   for (const payload of old.slice(0, 40)) assert.deepEqual(await app.reply(), payload);
@@ -37,7 +37,7 @@ test("the writes for a long list of 0.4.0 grow linearly", async (t) => {
 test("after each write, the store has the queue in order and without a hole", async (t) => {
   const store = new Storage();
   const app = new App(t, { store });
-  const room = app.client.join("room:1", { storeCursor: false });
+  const room = app.client.join("room:1");
   for (const n of range(40)) await room.enqueue("m", { n }).stored;
   assert.deepEqual(await numbersIn(t, store), range(40));
   await app.accept();
@@ -231,11 +231,11 @@ for (const [next, same] of [["account:1", true], ["account:2", false]]) {
 test("a handle without listeners leaves the stored cursor to the next screen", async (t) => {
   const stored = JSON.stringify({ user: "ada", cursor: "s:1:0", connections: [] });
   const app = new App(t, { store: new Storage([["skein:cursor:room:1", stored]]) });
-  const sender = app.client.join("room:1");
+  const sender = app.client.join("room:1", { storeCursor: true });
   await app.accept();
   await app.publish(1);
   sender.leave();
-  app.client.join("room:1");
+  app.client.join("room:1", { storeCursor: true });
   assert.equal((await app.reply())._skein.since, "s:1:0");
 });
 

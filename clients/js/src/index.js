@@ -78,14 +78,14 @@ export function send(channel, event, payload, options = {}) {
 }
 
 /**
- * persist keeps the unsent messages and the cursor of a channel in a store.
+ * persist keeps the unsent messages of a channel in a store, and on request its cursor.
  * @param {Channel} channel
  * @param {api.Store} store
  * @param {api.PersistOptions} options
  * @returns {void}
  */
 export function persist(channel, store, options = {}) {
-  const { cursor, prefix, onRestore, onError } = options;
+  const { cursor = false, prefix, onRestore, onError } = options;
   warnOfUnknown("persist", options);
   if (channel.joinedOnce) {
     throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);

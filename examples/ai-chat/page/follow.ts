@@ -38,7 +38,7 @@ export function followAnswer(id: string, { endsAtWait = true } = {}): ReadableSt
       }
 
       const onLoad = (signal: AbortSignal) => request<Batch>(`/answers/${id}`, undefined, signal).then(receive, fail);
-      channel = client.join(`answer:${user}:${id}`, { onLoad, storeCursor: false });
+      channel = client.join(`answer:${user}:${id}`, { onLoad });
       channel.on("batch", receive);
       stream.enqueue({ type: "start", messageId: id, messageMetadata: { status: "running", length } });
     },

@@ -98,7 +98,8 @@ class App {
     deviceState = state;
   }
 
-  join({ topic, screen, params, load = true, ask }) {
+  join(command) {
+    const { topic, screen, params, load = true, ask, store_cursor, ends } = command;
     const where = { topic, screen };
     const onLoad = load ? () => this.ask("load", where) : undefined;
     const onRestore = ({ payload, reply }) => {
@@ -107,8 +108,16 @@ class App {
       this.report(payload, reply);
       this.misbehave();
     };
-    const channel = this.open(where, { params, onLoad, onRestore });
-    channel.on("message", (payload) => (ask ? this.ask("message", { ...where, payload }) : this.print("message", { ...where, payload })));
+    const channel = this.open(where, { params, onLoad, onRestore, ...(store_cursor && { storeCursor: true }) });
+    channel.on("message", (payload) => {
+      const answer = ask ? this.ask("message", { ...where, payload }) : this.print("message", { ...where, payload });
+      if (!ends || !payload.last) return answer;
+
+      if (ends === "close") return Promise.all([this.client.close(), answer]);
+      channel.leave();
+      if (ends === "rejoin") this.join(command);
+      return answer;
+    });
     this.screens.set(`${screen} ${topic}`, channel);
   }
 
@@ -197,11 +206,11 @@ class PhoenixApp extends App {
     this.disconnect();
   }
 
-  open(where, { params, onLoad, onRestore }) {
+  open(where, { params, onLoad, onRestore, storeCursor }) {
     const { store, onError } = this;
     const channel = this.socket.channel(where.topic, params);
     resume(channel, { onLoad, onError });
-    if (store) persist(channel, store, { onRestore, onError });
+    if (store) persist(channel, store, { cursor: storeCursor, onRestore, onError });
     const presence = new Presence(channel);
     presence.onSync(() => this.print("presence", { ...where, keys: presence.list((key) => key) }));
     channel.onError(this.misbehave);
@@ -220,7 +229,7 @@ class PhoenixApp extends App {
 }
 
 const apps = new Map();
-print({ event: "ready", features: ["store", "presence", "longpoll", "app", "screens", "users", "status"] });
+print({ event: "ready", features: ["store", "presence", "longpoll", "app", "screens", "users", "status", "phoenix"] });
 for await (const line of createInterface(process.stdin)) {
   const command = JSON.parse(line);
   if (command.do === "create") apps.set(command.client, command.shared ? new ClientApp(command) : new PhoenixApp(command));

@@ -60,7 +60,7 @@ export default {
     assert.ok(joins.length <= app.all("joined").length, `the client must push once on each join, but it pushed on the joins [${joins}]`);
   },
 
-  async "a leave fails the messages that wait"(scene) {
+  async "a leave that discards fails the messages that wait"(scene) {
     const room = scene.topic("room");
     const app = await scene.start(room);
     app.network.disconnect();

@@ -244,6 +244,25 @@ test("a component that was hidden continues at its last message", async (t) => {
   assert.deepEqual(a.calls, []);
 });
 
+test("a message whose listener hides its component is handled once", async (t) => {
+  const [page, topic] = [new Page(t), newRoom()];
+  const a = page.probe();
+  const since = await publish(topic, 1);
+  const show = (mode) => page.render(h(React.Activity, { mode }, a.on(topic, { since, on: { message } })));
+  function message({ id }) {
+    a.ids.push(id);
+    if (id === 2) show("hidden");
+  }
+
+  show("visible");
+  await publish(topic, 2);
+  await a.sees(2);
+  await eventually("the leave", () => page.socket.channels.length === 0);
+  await publish(topic, 3);
+  show("visible");
+  await a.sees(2, 3);
+});
+
 test("without a history, each reconnect is a gap", async (t) => {
   const page = new Page(t);
   const a = page.probe();

@@ -63,7 +63,7 @@ async function start({ socket, kind, prefix, user, name }) {
   const rooms = new Map();
   const messages = [];
   client.connect();
-  const open = (topic) => void (rooms.has(topic) || rooms.set(topic, client.join(topic, { storeCursor: false })));
+  const open = (topic) => void (rooms.has(topic) || rooms.set(topic, client.join(topic)));
   const say = (topic) => {
     open(topic);
     const id = `${name}.${messages.length}`;
@@ -173,7 +173,7 @@ class Run {
       app.network.restore();
       await this.load(tab);
       await tab.run((topics) => Promise.all(topics.map((topic) => {
-        return window.page.client.join(topic, { storeCursor: false }).send("say", { id: "last" });
+        return window.page.client.join(topic).send("say", { id: "last" });
       })), topics);
 
       const due = this.messages.filter(({ user, stored, cancelled }) => user === app.user && stored && !cancelled);
@@ -192,7 +192,7 @@ class Run {
     if (restoreFirst) {
       await tab.run((topic) => {
         window.restored = 0;
-        window.page.client.join(topic, { storeCursor: false, onRestore: () => window.restored++ });
+        window.page.client.join(topic, { onRestore: () => window.restored++ });
       }, topic);
       await eventually("the restored messages", () => tab.run((count) => window.restored >= count, ids.length));
       this.app.network.restore();

@@ -162,7 +162,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
     test("a store that responds later gives its cursor to the first join, and its messages go first", async (t) => {
       const [store, restored] = [new Storage(), []];
       const open = () => new Edge(t, phoenix, {}, (_, channel) => {
-        persist(channel, store, { onRestore: (message) => restored.push(message) });
+        persist(channel, store, { cursor: true, onRestore: (message) => restored.push(message) });
         resume(channel);
       });
       const first = await open().join({ _skein: { cursor: "s:1:7", recovered: true, connection: "e/1/1" } });

@@ -1,6 +1,7 @@
 // What a channel needs of its store. ChannelStore in ../store implements it, and calls the channel in turn.
 
 import type { Outgoing } from "./message.js";
+import type { Reader } from "./reader.js";
 
 /** Ending is what another tab has done with a stored message. The store cannot tell, because the key is gone anyway. */
 export interface Ending {
@@ -31,6 +32,8 @@ export interface Persistence {
   /** Gives the stored cursor to the first reader. Returns false if the join must wait for the store. */
   restoreCursor(): boolean;
   saveCursor(): void;
+  /** Precedes the end of readers, so that their running listeners can still move the stored cursor. */
+  saveLastCursor(leaving: Reader[]): void;
   /** Lets the next join use the stored cursor again. */
   rewind(): void;
 

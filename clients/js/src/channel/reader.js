@@ -7,6 +7,9 @@ import { Loader } from "./loader.js";
  * @property {unknown} [payload]
  * @property {string | null} [position] is its place in the topic's history, and is absent if no history stores the
  *   message
+ * @property {boolean} [isHeard] is true once the message has found a listener
+ * @property {boolean} [hasFailed] is true once a listener has failed
+ * @property {(succeeded: boolean) => void} [onEnd] is called when the listeners have ended
  *
  * @typedef {(payload: unknown, cursor: string | null) => unknown} MessageListener
  *
@@ -131,6 +134,30 @@ export class Reader {
   }
 
   /**
+   * What the cursor becomes if the running listeners succeed.
+   * @returns {string | null}
+   */
+  get nextCursor() {
+    return this.incomplete ? this.complete : (this.current?.position ?? this.handled);
+  }
+
+  /**
+   * Whether the store follows this cursor. That needs a join and a listener, which may just have removed itself.
+   * @returns {boolean}
+   */
+  get storesCursor() {
+    return this.stored && this.placed && (this.current?.isHeard || this.listens());
+  }
+
+  /**
+   * afterListeners calls a function when the running listeners have ended, even if the reader is closed by then.
+   * @type {(onEnd: (succeeded: boolean) => void) => void}
+   */
+  afterListeners(onEnd) {
+    if (this.current) this.current.onEnd = onEnd;
+  }
+
+  /**
    * continueAt sets the position up to which the application has everything, such as a stored cursor.
    * @type {(position: string | null) => void}
    */
@@ -245,8 +272,11 @@ export class Reader {
    */
   handle(message) {
     const done = () => {
-      this.current = null;
       if (message.position !== undefined) this.handled = message.position;
+      const hasStoppedListening = this.storesCursor && !this.listens();
+      if (hasStoppedListening) this.onProgress(); // the store ignores this reader from the next line on
+      this.current = null;
+      message.onEnd?.(!message.hasFailed);
     };
 
     this.current = message;
@@ -270,12 +300,14 @@ export class Reader {
     const before = this.cursor;
     /** @type {(error: unknown) => void} */
     const fail = (error) => {
+      message.hasFailed = true;
       this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
       this.report(error);
     };
 
     if (event === undefined) return [];
     const listeners = guarded(fail, () => this.listenersOf(event)) ?? [];
+    message.isHeard = listeners.length > 0;
 
     return listeners.flatMap((listener) => {
       try {
@@ -299,6 +331,15 @@ export class Reader {
     if (this.onLoad.exists) this.onLoad.request(); // not onGap, in which a page may reload itself
     else this.hasFailedMessage = true;
     this.onProgress();
+  }
+
+  /**
+   * failedEarlier is like failed, for a message of an earlier screen, behind which this reader has begun.
+   * @type {(before: string | null) => void}
+   */
+  failedEarlier(before) {
+    this.complete = before;
+    this.failed(before);
   }
 
   /**

@@ -113,7 +113,7 @@ export class Screen {
       },
       hasLostLogin: () => channel.connection.identity.hasLostLogin,
       ordered: !hook?.stock,
-      stored: options.storeCursor ?? true,
+      stored: options.storeCursor ?? false,
       onProgress: () => this.progressed(),
     });
 
@@ -287,6 +287,7 @@ export class Screen {
 
     this.left = true;
     if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
+    this.channel.store?.saveLastCursor([this.reader]);
     this.reader.close();
     this.unwatch?.();
     this.topic.remove(this);

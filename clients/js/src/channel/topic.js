@@ -282,6 +282,7 @@ export class SharedTopic {
    * @returns {void}
    */
   close() {
+    this.channel.store?.saveLastCursor([...this.channel.readers]);
     this.channel.store?.close();
     this.channel.outbox.clear("client closed");
     for (const screen of this.screens) screen.reader.close();

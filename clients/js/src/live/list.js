@@ -196,7 +196,7 @@ export class LiveList {
       loading.then(() => (this.hasLoaded = true), () => {});
       return loading;
     };
-    const screen = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
+    const screen = join({ params, onRestore, onLoad, onError: this.report });
     const channel = handleOf(screen);
     screen.onProgress = () => {
       this.watchHold(screen.reader.waiting);

@@ -289,7 +289,7 @@ test("a list loads although another handle has stored a cursor", async (t) => {
   const store = new Storage();
   for (const since of [null, "s:1:0"]) {
     const app = new ListApp(t, null, { store });
-    app.client.join("room:1").on("other", () => {});
+    app.client.join("room:1", { storeCursor: true }).on("other", () => {});
     app.list = app.client.list("room:1", { event: "item", load: app.load });
     await settle();
     assert.equal((await app.accept())._skein.since, since);

@@ -368,7 +368,7 @@ export class LiveQuery {
     // The channel calls onLoad after its first join and after each gap. Pages that an edge has moved must not all load
     // at once. They reconnect without their random pause, so the load waits for as long as that pause instead.
     const onLoad = () => this.invalidate(this.connection.connector.skippedPause.lead);
-    const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
+    const screen = this.join(topic, { params, onLoad, onError: this.report });
     const channel = handleOf(screen);
 
     screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);

@@ -37,8 +37,12 @@ export class Member {
      * @type {State | null}
      */
     this.state = null;
-    /** The position of the component's state, while the hook is not subscribed. */
-    this.position = options.since ?? null;
+    /**
+     * The previous screen, whose cursor is the position of the component's state. That cursor still moves if a listener
+     * was running when the screen left.
+     * @type {{ readonly cursor: string | null }}
+     */
+    this.previous = { cursor: options.since ?? null };
     /**
      * The login to which that state belongs, after the first join.
      * @type {import("../login/logins.js").Login | undefined}
@@ -63,7 +67,7 @@ export class Member {
       });
 
       return () => {
-        this.position = channel.cursor;
+        this.previous = channel;
         this.channel = this.state = null;
         channel.leave();
       };
@@ -146,8 +150,7 @@ function statusOf({ state, error }) {
  */
 export function optionsOf(member) {
   return {
-    since: member.position,
-    storeCursor: false,
+    since: member.previous.cursor,
     params: () => member.options.params ?? {},
     onRestore: member.options.onRestore && ((message) => member.restore(message)),
     get onError() {

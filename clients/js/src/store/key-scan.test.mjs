@@ -106,7 +106,7 @@ for (const [name, login] of Object.entries({ "with expectedUser": { expectedUser
       const { app, store } = await openDatabase(t, [0, 1], { indexed: false });
       for (const n of [2, 3, 4, 5, 6, 7]) {
         await app.pass(600);
-        const room = app.client.join(`room:${n}`);
+        const room = app.client.join(`room:${n}`, { storeCursor: true });
         assert.deepEqual([await sent(app), room.state, store.listings], [[], "joined", 0]);
       }
       for (const pause of [1000, 1000]) await app.pass(pause);
@@ -117,7 +117,7 @@ for (const [name, login] of Object.entries({ "with expectedUser": { expectedUser
     test("begins although joins keep arriving", async (t) => {
       const { app, store } = await openDatabase(t, []);
       for (let n = 2; n < 14; n++) {
-        app.client.join(`room:${n}`);
+        app.client.join(`room:${n}`, { storeCursor: true });
         await settle();
         await app.pass(500);
       }
@@ -144,9 +144,9 @@ for (const [name, login] of Object.entries({ "with expectedUser": { expectedUser
 
     test("that blocks reads delays neither a rejoin nor a join without a stored cursor", async (t) => {
       const app = new App(t, { store: new SlowStorage(new Storage(), { serial: true }), ...login });
-      const first = app.client.join("room:1");
+      const first = app.client.join("room:1", { storeCursor: true });
       await settle();
-      const second = app.client.join("room:2", { storeCursor: false });
+      const second = app.client.join("room:2");
       await app.drain();
       assert.deepEqual([first.state, second.state], ["joined", "joined"]);
     });
@@ -237,7 +237,7 @@ test("a store that parses its values keeps the messages, and the error says why"
   const before = [...items];
   const getItem = async (key) => JSON.parse(items.get(key) ?? "null");
   const app = new App(t, { store: { ...items, getItem, keys: () => [...items.keys()] }, expectedUser: "ada" });
-  app.client.join("room:1", { storeCursor: false });
+  app.client.join("room:1");
   await app.drain();
   await app.pass(60_000);
   assert.match(app.errors.join(), /getItem must return the string unchanged/);

@@ -100,7 +100,7 @@ for (const file of readdirSync(folder)) {
       test(`opens whole with ${name}`, async (t) => {
         const store = new Storage(itemsOf(file));
         const app = new App(t, { store, ...login });
-        app.client.join(topic).enqueue("message", { n: "new" }, { key: "new" });
+        app.client.join(topic, { storeCursor: true }).enqueue("message", { n: "new" }, { key: "new" });
         await admit(app);
 
         const sent = await deliver(app);

@@ -3,6 +3,7 @@ import { callListener, guarded, within } from "../base/callback.js";
 import { SendError, checkedMessage, outgoing } from "../channel/message.js";
 import { nobody } from "../login/stored-author.js";
 import { Authors } from "./authors.js";
+import { CursorItem } from "./cursor-item.js";
 import { Item } from "./item.js";
 import { keyScanOf } from "./key-scan.js";
 import { OldPages } from "./old-pages.js";
@@ -10,6 +11,7 @@ import { StoredMessages } from "./stored-messages.js";
 import { Tabs } from "./tabs.js";
 
 /** @import { Outgoing } from "../channel/message.js" */
+/** @import { Reader } from "../channel/reader.js" */
 /** @import { Author } from "../login/stored-author.js" */
 
 /**
@@ -91,7 +93,8 @@ export class ChannelStore {
     this.authors = new Authors(identity, expected === null ? new Item(store, `${prefix}:user`, report) : null);
 
     /** The cursor under each prefix. Only the first item is written. The list is empty if no cursor is stored. */
-    this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
+    this.cursorItems = (cursor ? prefixes : []).map((start) =>
+      new CursorItem(store, `${start}:cursor:${topic}`, report));
     /**
      * The cursor's item under the shared prefix, if the expected user's cursor was found there. It is removed when the
      * cursor is first written under that user's own prefix.
@@ -105,6 +108,13 @@ export class ChannelStore {
     this.cursor = null;
     /** Whether a join has had its chance to begin at the stored cursor. */
     this.cursorUsed = false;
+    /**
+     * The reader that has begun behind a message whose listener was still running in an earlier screen.
+     * @type {Reader | null}
+     */
+    this.successor = null;
+    /** @type {(before: StoredCursor | null) => void} */
+    this.onHoldFailure = (before) => this.takeBack(before);
 
     /**
      * The slot of each message in the queue.
@@ -173,6 +183,7 @@ export class ChannelStore {
   async load() {
     const { authors, cursorItems } = this;
     const { savedLogin } = authors;
+    cursorItems[0]?.hold?.onFailure.add(this.onHoldFailure);
     const reads = Promise.all([authors.item?.load(), loadAll(this.sources), loadAll(cursorItems)]);
     const [user, lists = [], cursors = []] = (await this.inTime(reads)) ?? [];
     authors.loaded(user, savedLogin);
@@ -528,6 +539,7 @@ export class ChannelStore {
     if (!reader.started) {
       cursor.position = stored.cursor;
       reader.continueAt(stored.cursor);
+      this.successor = this.cursorItems[0].hold ? reader : null;
     }
     return true;
   }
@@ -535,13 +547,12 @@ export class ChannelStore {
   /**
    * saveCursor stores the cursor of the reader that is farthest behind. The write follows in a later microtask, when
    * the listeners of phoenix.js have had the message.
+   * @param {(reader: Reader) => string | null} [cursorOf]
    * @returns {void}
    */
-  saveCursor() {
+  saveCursor(cursorOf = (reader) => reader.cursor) {
     const { cursor, login, readers } = this.owner;
-    // A reader counts if it wants its cursor stored, has had a join, and listens to messages.
-    const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
-    const positions = storing.map((reader) => reader.cursor);
+    const positions = [...readers].filter((reader) => reader.storesCursor).map(cursorOf);
     if (this.cursorItems.length === 0 || !cursor || positions.length === 0) return;
 
     // A topic without a history has no cursor, so its item is removed.
@@ -555,6 +566,36 @@ export class ChannelStore {
     this.cursorItems[0].save(this.cursor);
     this.sharedCursor?.save(null);
     this.sharedCursor = null;
+  }
+
+  /**
+   * saveLastCursor precedes the end of some readers. A listener of theirs that is running still moves the cursor, once
+   * it has succeeded. Otherwise a message that closes its screen would do so again at each later join.
+   * @type {(leaving: Reader[]) => void}
+   */
+  saveLastCursor(leaving) {
+    const [item] = this.cursorItems;
+    const running = leaving.filter((reader) => reader.storesCursor && reader.nextCursor !== reader.cursor);
+    if (!item || running.length === 0) return;
+
+    this.saveCursor();
+    for (const reader of running) reader.afterListeners(item.holdAt(this.cursor));
+    item.hold?.onFailure.add(this.onHoldFailure);
+    this.saveCursor((reader) => (running.includes(reader) ? reader.nextCursor : reader.cursor));
+  }
+
+  /**
+   * takeBack returns to the cursor in the store, because such a listener has failed. The screen that has begun behind
+   * its message makes up for it with a load.
+   * @type {(before: StoredCursor | null) => void}
+   */
+  takeBack(before) {
+    const { authors, successor } = this;
+    this.cursor = before;
+    this.successor = null;
+
+    const isSameUser = before !== null && authors.identity.compare(authors.loginOf(before)) !== "other";
+    if (isSameUser) successor?.failedEarlier(before.cursor);
   }
 }
 
