@@ -50,11 +50,11 @@ export class SkeinClient {
   connect(user?: string | number | null): void;
   /** Ends the connection, and drops its token. Channels and unsent messages continue after the next `connect` of the same user. */
   disconnect(): void;
-  /** Ends the client for good, and waits for its writes. Unsent messages fail with `client closed`, and stay in the store. */
+  /** Ends the client for good, and waits for its writes. Unsent messages that stay in the store fail with `client closed`, and the others with `channel closed`. It rejects if the store has failed to save or remove one, or takes 10 s. */
   close(): Promise<void>;
   /** Skips the pause before the next attempt, or checks the open connection. In a browser, the client does that itself. */
   networkAvailable(): void;
-  /** Gets a new token now, for example after the user's rights have changed. The result is false if there is none. */
+  /** Gets a new token now, for example after the user's rights have changed. The result is false if there is none, or if a joined channel has not taken it. */
   refreshToken(): Promise<boolean>;
   /** Stays joined to a topic until `leave`. Each call returns its own handle, and all handles of a topic share one channel. */
   join(topic: string, options?: JoinOptions): SkeinChannel;
@@ -115,7 +115,8 @@ export interface SkeinQuery<Data = any> {
   onChange(listener: () => void): () => void;
   /**
    * Loads again without a pause, for example after the user's own change, and joins closed channels again.
-   * The promise resolves when a load that began after the call has ended, or none can run. It never rejects.
+   * The promise resolves when a load that began after the call has ended, or none can run. It never rejects,
+   * and its value is true only if that load has succeeded.
    */
   reload(changes?: QueryChanges<Data>): Reloading;
   /** Ends the query. Other handles of its topics continue. */
@@ -145,7 +146,7 @@ export interface Deletion {
 export type ListStatus = "loading" | "current" | "stale";
 
 /**
- * The result of `reload` is a `Promise<void>`. That type would reject an effect or a `void` function that returns it,
+ * The result of `reload` is a `Promise<boolean>`. That type would reject an effect or a `void` function that returns it,
  * and a stand-in such as `reload: () => {}`.
  */
 export type Reloading = any;
@@ -396,7 +397,7 @@ export interface AuthenticateOptions {
 export interface Authentication {
   /**
    * Gets a new token now, for example after the user's rights have changed, and gives it to joined
-   * channels and later joins. The result is false if getToken failed.
+   * channels and later joins. The result is false if getToken failed, or if a joined channel has not taken the token.
    */
   refresh(): Promise<boolean>;
 }

@@ -358,12 +358,7 @@ function checkedMessage(event, key, payload) {
 }
 function outgoing(content, login) {
   const [reply, stored] = [outcome(), outcome()];
-  reply.promise.then(
-    () => stored.resolve(void 0),
-    (error) => {
-      if (error?.reason !== "client closed") stored.reject(error);
-    }
-  );
+  reply.promise.then(() => stored.resolve(void 0), stored.reject);
   return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
 }
 function outcome() {
@@ -1144,12 +1139,19 @@ var SharedTopic = class {
     this.channel.abandon("another screen");
     this.channel.join();
   }
-  close() {
-    this.channel.store?.saveLastCursor([...this.channel.readers]);
-    this.channel.store?.close();
-    this.channel.outbox.clear("client closed");
+  async close() {
+    const { outbox, readers, store, wire } = this.channel;
+    const unsent = [...outbox.queue];
+    store?.saveLastCursor([...readers]);
+    const closing = store?.close();
+    for (const message of unsent) outbox.remove(message, { replied: false });
     for (const screen of this.screens) screen.reader.close();
-    this.channel.wire.leave();
+    wire.leave();
+    const lost = new Set(closing ? await closing : unsent);
+    for (const message of unsent) {
+      message.reply.reject(new SendError(message.event, lost.has(message) ? "channel closed" : "client closed"));
+    }
+    return store ? lost.size : 0;
   }
 };
 
@@ -1519,11 +1521,11 @@ var Reloads = class {
   loadBegan() {
     this.covered = this.covered.concat(this.waiting.splice(0));
   }
-  loadEnded() {
-    for (const resolve of this.covered.splice(0)) resolve();
+  loadEnded({ succeeded }) {
+    for (const resolve of this.covered.splice(0)) resolve(succeeded);
   }
   noLoadCanBegin() {
-    for (const resolve of this.waiting.splice(0)) resolve();
+    for (const resolve of this.waiting.splice(0)) resolve(false);
   }
 };
 
@@ -1934,7 +1936,7 @@ var Refetcher = class {
     }
     if (permission === "never" || pageIsHidden()) {
       this.reloads.noLoadCanBegin();
-      if (!this.running) this.reloads.loadEnded();
+      if (!this.running) this.reloads.loadEnded({ succeeded: false });
     }
     const nextPermission = this.target.mayLoad();
     if (nextPermission !== "soon") this.waitingSince = null;
@@ -2014,7 +2016,7 @@ var Refetcher = class {
     const time = now();
     const duration = durationOf(running, time);
     this.running = this.error = null;
-    this.reloads.loadEnded();
+    this.reloads.loadEnded({ succeeded: true });
     this.duration = duration ?? 0;
     this.timeLimit.succeeded();
     this.schedule.succeeded(duration === null ? running.began : time, duration);
@@ -2027,7 +2029,7 @@ var Refetcher = class {
     const time = now();
     this.running = null;
     this.error = error;
-    this.reloads.loadEnded();
+    this.reloads.loadEnded({ succeeded: false });
     this.schedule.failed(time, durationOf(running, time), error);
     this.target.report(error);
   }
@@ -2330,14 +2332,18 @@ var LiveList = class {
     const ended = this.reloads.add();
     this.channel.reload();
     this.updateSoon();
-    return ended.then(() => this.reporter.notify());
+    return ended.then((succeeded) => {
+      this.reporter.notify();
+      return succeeded;
+    });
   }
   routeChanged() {
     if (!this.hasLoaded) this.rendered = null;
     this.earlyGate.discard();
   }
   settleReloads() {
-    if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
+    const { call, unfinished } = this.screen.reader.onLoad;
+    if (call === null) this.reloads.loadEnded({ succeeded: !unfinished });
     if (!this.mayLoadSoon) this.reloads.noLoadCanBegin();
   }
   receive(payload) {
@@ -2836,7 +2842,7 @@ var LiveQuery = class {
   }
   reload(argument) {
     this.change(argument);
-    if (this.hasLeft) return Promise.resolve();
+    if (this.hasLeft) return Promise.resolve(false);
     for (const { screen } of this.joins.values()) screen.rejoin();
     return this.refetcher.reload();
   }
@@ -3267,8 +3273,8 @@ var Authenticator = class {
   }
   async refresh() {
     const isRenewed = await this.renew();
-    if (isRenewed) await this.owner.pushToken();
-    return isRenewed;
+    if (!isRenewed) return false;
+    return this.owner.pushToken();
   }
   async renew() {
     const wasLoggedIn = this.login.isLoggedIn();
@@ -4325,6 +4331,7 @@ var StoredMessages = class {
       await this.keyIndex.add(run, number, () => item.write(encodeMessage(first)));
       await ready;
       if (latest && latest !== first) await item.write(encodeMessage(latest));
+      slot.isUnwritten = false;
     });
     const change = (next, replied) => {
       latest = next;
@@ -4334,7 +4341,8 @@ var StoredMessages = class {
       });
       this.change(item.key, next);
     };
-    return { slot: { id: item.key, stored, change }, written };
+    const slot = { id: item.key, stored, change, isUnwritten: true };
+    return { slot, written };
   }
   change(key, stored, verify) {
     const item = new Item(this.store, key, this.report);
@@ -4348,12 +4356,14 @@ var StoredMessages = class {
     const result = item.run(write);
     result.then(() => this.retry(item.key), (error) => {
       this.failed.set(item.key, write);
+      failedKeysOf(this.store).add(item.key);
       this.report(error);
     });
     return result;
   }
   retry(written) {
     this.failed.delete(written);
+    failedKeysOf(this.store).delete(written);
     const [oldest] = this.failed;
     if (!oldest) return;
     const [key, write] = oldest;
@@ -4366,6 +4376,18 @@ var StoredMessages = class {
     this.keyIndex.tidy(this.start);
   }
 };
+var failedKeys = /* @__PURE__ */ new WeakMap();
+function failedKeysOf(store) {
+  const keys = failedKeys.get(store) ?? /* @__PURE__ */ new Set();
+  failedKeys.set(store, keys);
+  return keys;
+}
+function takeFailedWrites(store, prefix) {
+  const keys = failedKeysOf(store);
+  const own = [...keys].filter((key) => key.startsWith(`${prefix}:`));
+  for (const key of own) keys.delete(key);
+  return own.length;
+}
 function encodeMessage({ time, key, event, payload, user, known, params, bytes }) {
   const fields = [time.toString(36), key, event, payload, user, known, params, bytes];
   while ((fields[fields.length - 1] ?? null) === null) fields.pop();
@@ -4567,6 +4589,7 @@ var ChannelStore = class {
     }
     const message = outgoing(content, this.authors.loginOf(slot.stored));
     this.slots.set(message, slot);
+    message.stored.resolve(void 0);
     message.reply.promise.catch((error) => {
       if (!message.announced) this.failedUnseen(message, error);
     });
@@ -4633,9 +4656,17 @@ var ChannelStore = class {
   tidy() {
     for (const source of this.sources) source.tidy();
   }
-  close() {
+  async close() {
     this.closed = true;
     this.tidy();
+    const slots = [...this.slots];
+    const writes = Promise.all(slots.map(([{ stored }]) => stored.promise.catch(() => {
+    })));
+    await within(usualTimeLimit, "", writes).catch(() => {
+    });
+    const unwritten = slots.filter(([, slot]) => slot.isUnwritten);
+    for (const [, slot] of unwritten) slot.change(null);
+    return unwritten.map(([message]) => message);
   }
   channelClosed() {
     this.tabs.close();
@@ -5126,8 +5157,9 @@ var Connection = class {
     if (!this.identity.noteOffline()) return;
     for (const { outbox } of this.channels) outbox.announce();
   }
-  pushToken() {
-    return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.useNewToken()));
+  async pushToken() {
+    const results = await Promise.all(Array.from(this.channels, ({ renewal }) => renewal.useNewToken()));
+    return results.every(Boolean);
   }
   identified() {
     for (const channel of this.channels) channel.identified();
@@ -5213,7 +5245,7 @@ var TokenRenewal = class {
   replied({ status, response }, ref) {
     const reason = status === "error" && response?.reason;
     const endTokenPush = this.pushes.get(ref);
-    endTokenPush?.();
+    endTokenPush?.(status === "ok");
     if (endTokenPush && status === "ok") clearTimeout(this.timer);
     const mustRepeatPush = endTokenPush && isTemporary(reason);
     if (reason === tokenExpired || reason === unauthorized || mustRepeatPush) this.renewAfterPause(reason);
@@ -5232,7 +5264,7 @@ var TokenRenewal = class {
   }
   cancel() {
     clearTimeout(this.timer);
-    for (const end of this.pushes.values()) end();
+    for (const end of this.pushes.values()) end(true);
   }
   async renewNow(reason) {
     const { tokens } = this;
@@ -5243,20 +5275,24 @@ var TokenRenewal = class {
   }
   async useNewToken() {
     if (this.tokens) this.owner.joinNow();
-    await this.push();
+    return this.push();
   }
   async push() {
     const { owner, pushes } = this;
     const { wire } = owner.connection;
     const token = this.tokens?.currentToken;
-    if (!token || !owner.isJoined) return;
+    if (!token || !owner.isJoined) return true;
     const ref = wire.makeRef();
-    await new Promise((resolve) => {
-      const timer = setTimeout(resolve, wire.timing.timeout);
-      pushes.set(ref, () => resolve(clearTimeout(timer)));
+    const isReplaced = await new Promise((resolve) => {
+      const timer = setTimeout(resolve, wire.timing.timeout, false);
+      pushes.set(ref, (result) => {
+        clearTimeout(timer);
+        resolve(result);
+      });
       owner.write("skein:token", { token }, ref);
     });
     pushes.delete(ref);
+    return isReplaced;
   }
 };
 
@@ -6229,7 +6265,7 @@ var Client = class {
     const screen = new Screen(topic, options, report, hook);
     screen.reopen = () => this.reopen(name, screen);
     topic.add(screen);
-    if (this.closed) topic.close();
+    if (this.closed) void topic.close();
     return screen;
   }
   addStore({ channel }, store, report) {
@@ -6299,15 +6335,25 @@ var Client = class {
     topics.set(name, topic);
     return topic;
   }
-  async close() {
-    const { connection, store } = this;
+  close() {
+    const { connection } = this;
     this.closed = true;
     connection.identity.close();
-    for (const topic of this.topics.values()) topic.close();
+    const closings = [...this.topics.values()].map((topic) => topic.close());
     connection.disconnect();
-    if (!store) return;
+    const saved = this.confirmWrites(closings);
+    saved.catch(connection.report);
+    return saved;
+  }
+  async confirmWrites(closings) {
+    const { prefix, store } = this;
     await Promise.resolve();
-    await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
+    const writes = store && within(usualTimeLimit, "close: the store", writesOf(store));
+    const [lost] = await Promise.all([Promise.all(closings), writes]);
+    const failedWrites = store ? takeFailedWrites(store, prefix) : 0;
+    if (failedWrites > 0 || lost.some((count) => count > 0)) {
+      throw new Error("close: the client is closed, but the store has failed to save or to remove an unsent message");
+    }
   }
 };
 function wireFor(url, options) {

@@ -77,7 +77,7 @@ export interface Reloadable {
   /**
    * Loads again with the options of the latest render, and joins a closed channel again. It ignores its arguments, so
    * it can be an `onClick`. The promise resolves when a load that began after the call has ended, or none can run.
-   * It never rejects, and an effect may return it.
+   * Its value is true only if that load has succeeded. It never rejects, and an effect may return it.
    */
   readonly reload: () => Reloading;
 }

@@ -195,7 +195,7 @@ function returnableFromEffect(promise) {
 
 // src/react/reload.js
 function reloadSoon(current) {
-  return returnableFromEffect(Promise.resolve().then(() => current()?.reload()));
+  return returnableFromEffect(Promise.resolve().then(() => current()?.reload() ?? false));
 }
 
 // src/react/throttle.js

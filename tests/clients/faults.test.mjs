@@ -50,7 +50,7 @@ const faults = {
     scenario: "cookie of another user is refused", complaint: /must receive the refusal/,
   },
   "the stored cursor passes a gap": {
-    replace: ["return this.incomplete ?", "return false ?"],
+    replace: ["return this.incomplete ? this.complete : this.handled;", "return this.handled;"],
     scenario: "does not pass a gap", complaint: /next start must call onLoad/,
   },
   "the sender forgets its earlier connections": {

@@ -12,7 +12,7 @@ import { Item, checkStore, writesOf } from "./store/item.js";
 import { keyScanOf } from "./store/key-scan.js";
 import { oldTopics } from "./store/old-pages.js";
 import { ChannelStore, prefixOfUser } from "./store/store.js";
-import { storedTopics } from "./store/stored-messages.js";
+import { storedTopics, takeFailedWrites } from "./store/stored-messages.js";
 import { adoptSocket } from "./transport/phoenix-socket.js";
 import { WebSocketWire } from "./transport/websocket.js";
 
@@ -160,7 +160,7 @@ class Client {
     const screen = new Screen(topic, options, report, hook);
     screen.reopen = () => this.reopen(name, screen);
     topic.add(screen);
-    if (this.closed) topic.close(); // a component can mount during a logout
+    if (this.closed) void topic.close(); // a component can mount during a logout
     return screen;
   }
 
@@ -256,16 +256,34 @@ class Client {
   }
 
   /** @returns {Promise<void>} */
-  async close() {
-    const { connection, store } = this;
+  close() {
+    const { connection } = this;
     this.closed = true;
     connection.identity.close();
-    for (const topic of this.topics.values()) topic.close();
+    const closings = [...this.topics.values()].map((topic) => topic.close());
     connection.disconnect();
-    if (!store) return;
 
+    const saved = this.confirmWrites(closings);
+    saved.catch(connection.report); // for the callers that do not wait
+    return saved;
+  }
+
+  /**
+   * confirmWrites waits for the last writes. It rejects if the next client would miss an unsent message, or find one
+   * that was cancelled.
+   * @type {(closings: Promise<number>[]) => Promise<void>}
+   */
+  async confirmWrites(closings) {
+    const { prefix, store } = this;
     await Promise.resolve(); // a listener that has called close returns first, and its cursor is among the writes
-    await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
+
+    const writes = store && within(usualTimeLimit, "close: the store", writesOf(store));
+    const [lost] = await Promise.all([Promise.all(closings), writes]);
+
+    const failedWrites = store ? takeFailedWrites(store, prefix) : 0;
+    if (failedWrites > 0 || lost.some((count) => count > 0)) {
+      throw new Error("close: the client is closed, but the store has failed to save or to remove an unsent message");
+    }
   }
 }
 

@@ -81,6 +81,53 @@ test("a limit for each value fails only the message that is above it", async (t)
   assert.deepEqual(await numbersIn(t, store), [0, 2, 3]);
 });
 
+test("without a store, close does not promise that the next client sends a message", async (t) => {
+  const { client } = new App(t);
+  const sent = client.join("room:1").send("m");
+  await Promise.all([client.close(), assert.rejects(sent, { reason: "channel closed" })]);
+});
+
+test("close rejects if the store lacks a message, and each send says whether it is kept", async (t) => {
+  const store = Object.assign(new Storage(), { fits: ({ length }) => length < 2000 });
+  const { client } = new App(t, { store });
+  const room = client.join("room:1");
+  const send = (size, n) => room.send("m", { n, text: "x".repeat(size) }).catch(({ reason }) => reason);
+  const sends = [10, 3000].map(send);
+
+  await assert.rejects(client.close(), /failed to save/);
+  assert.deepEqual([await Promise.all(sends), await numbersIn(t, store)], [["client closed", "channel closed"], [0]]);
+  await new App(t, { store }).client.close();
+});
+
+test("close rejects if a discarded message is still in the store", async (t) => {
+  const store = new Storage();
+  const { client } = new App(t, { store });
+  const room = client.join("room:1");
+  await room.enqueue("m", { n: 1 }).stored;
+
+  store.removeItem = () => Promise.reject(new Error("locked"));
+  room.leave({ discard: true });
+  await settle();
+  await assert.rejects(client.close(), /failed to save or to remove/);
+});
+
+test("close rejects if the store hangs, and a late write does not send the failed message", async (t) => {
+  const [store, released] = [new Storage(), Promise.withResolvers()];
+  const { setItem } = store;
+  const app = new App(t, { store });
+  const room = app.client.join("room:1");
+  await settle();
+  store.setItem = (key, value) => released.promise.then(() => setItem(key, value));
+  const sent = assert.rejects(room.send("m", { n: 1 }), { reason: "channel closed" });
+
+  const closed = assert.rejects(app.client.close(), /took more than/);
+  await settle();
+  await Promise.all([app.pass(10_000), sent, closed]);
+  released.resolve();
+  await settle();
+  assert.deepEqual(await numbersIn(t, store), []);
+});
+
 test("close keeps a message that was just sent, and discard deletes one that was not read yet", async (t) => {
   const store = new Storage();
   const { client } = new App(t, { store });
@@ -178,6 +225,19 @@ test("the messages of the next user do not overtake a listener that still runs",
   await settle();
   assert.deepEqual([ends.length, room.cursor], [2, "s:1:5"]);
 });
+
+for (const [outcome, status] of [["accepts", "ok"], ["refuses", "error"], ["ignores", null]]) {
+  test(`refreshToken tells that a channel ${outcome} the new token`, async (t) => {
+    const app = new App(t, { getToken: () => tokenOf("ada") });
+    app.client.join("room:1");
+    await settle();
+    await app.accept();
+
+    const refreshed = app.client.refreshToken();
+    await (status ? app.reply({ reason: "token invalid" }, status) : settle().then(() => app.pass(10_000)));
+    assert.equal(await refreshed, status === "ok");
+  });
+}
 
 test("a disconnect ends a refresh of the token", async (t) => {
   const { client } = new App(t, { getToken: () => tokenOf("ada") });

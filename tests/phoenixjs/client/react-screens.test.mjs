@@ -171,7 +171,7 @@ for (const [kind, options] of [["query", {}], ["list", { event: "item" }]]) {
 
     const reloading = live.reload();
     assert.ok(reloading instanceof Promise);
-    assert.deepEqual(await Promise.all([reloading, reloading.finally(() => {})]), [undefined, undefined]);
+    assert.deepEqual(await Promise.all([reloading, reloading.finally(() => {})]), [true, true]);
   });
 }
 

@@ -2,7 +2,7 @@
  * returnableFromEffect wraps a promise in a harmless function that can still be awaited. The reason is a call such as
  * useEffect(() => reload()): React calls the result as the effect's cleanup, and would unmount the whole app if that
  * failed.
- * @type {(promise: Promise<void>) => Promise<void>}
+ * @type {(promise: Promise<boolean>) => Promise<boolean>}
  */
 export function returnableFromEffect(promise) {
   // The function inherits from Promise so that instanceof works, and therefore needs its own apply, bind and call.

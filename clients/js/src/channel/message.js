@@ -95,13 +95,8 @@ export function outgoing(content, login) {
   const [reply, stored] = [outcome(), outcome()];
 
   // The store settles the promise stored when it has written the message. If the message ends before that, stored ends
-  // in the same way. The exception is a closed client: its message is kept for the next page, so the write goes on.
-  reply.promise.then(
-    () => stored.resolve(undefined),
-    (error) => {
-      if (error?.reason !== "client closed") stored.reject(error);
-    },
-  );
+  // in the same way.
+  reply.promise.then(() => stored.resolve(undefined), stored.reject);
 
   return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
 }

@@ -39,7 +39,7 @@ export interface Persistence {
 
   /** Follows news about the user. */
   identified(): void;
-  /** Follows the end of the client, after which the unsent messages stay in the store. */
-  close(): void;
+  /** Follows the end of the client, after which the unsent messages stay in the store. Returns those it lacks. */
+  close(): Promise<Outgoing[]>;
   channelClosed(): void;
 }

@@ -48,8 +48,8 @@ export class TokenRenewal {
      */
     this.pace = new TokenPace();
     /**
-     * For the ref of each pushed token, a function that ends the wait for its reply.
-     * @type {Map<string | null, () => void>}
+     * For the ref of each pushed token, a function that ends the wait for its reply, with the result of push.
+     * @type {Map<string | null, (isReplaced: boolean) => void>}
      */
     this.pushes = new Map();
     /** Whether a renewal is waiting for its token. */
@@ -175,7 +175,7 @@ export class TokenRenewal {
   replied({ status, response }, ref) {
     const reason = status === "error" && response?.reason;
     const endTokenPush = this.pushes.get(ref);
-    endTokenPush?.();
+    endTokenPush?.(status === "ok");
 
     // The edge has accepted a token, so a paused renewal is no longer needed.
     if (endTokenPush && status === "ok") clearTimeout(this.timer);
@@ -216,7 +216,7 @@ export class TokenRenewal {
    */
   cancel() {
     clearTimeout(this.timer);
-    for (const end of this.pushes.values()) end();
+    for (const end of this.pushes.values()) end(true); // the next join has the new token
   }
 
   /**
@@ -234,30 +234,35 @@ export class TokenRenewal {
 
   /**
    * useNewToken passes on a token that the socket has got at the application's request. A channel that waits for its
-   * next join begins it now, and a joined one pushes the token.
-   * @returns {Promise<void>}
+   * next join begins it now, and a joined one pushes the token. The result is that of push.
+   * @returns {Promise<boolean>}
    */
   async useNewToken() {
     if (this.tokens) this.owner.joinNow();
-    await this.push();
+    return this.push();
   }
 
   /**
-   * push sends the latest token to the edge. It waits for the reply, the time limit, or the end of the join.
-   * @returns {Promise<void>}
+   * push sends the latest token to the edge. It waits for the reply, the time limit, or the end of the join. The
+   * result is false if the channel may still be joined with its old token.
+   * @returns {Promise<boolean>}
    */
   async push() {
     const { owner, pushes } = this;
     const { wire } = owner.connection;
     const token = this.tokens?.currentToken;
-    if (!token || !owner.isJoined) return;
+    if (!token || !owner.isJoined) return true;
 
     const ref = wire.makeRef();
-    await new Promise((resolve) => {
-      const timer = setTimeout(resolve, wire.timing.timeout);
-      pushes.set(ref, () => resolve(clearTimeout(timer)));
+    const isReplaced = await new Promise((resolve) => {
+      const timer = setTimeout(resolve, wire.timing.timeout, false);
+      pushes.set(ref, (result) => {
+        clearTimeout(timer);
+        resolve(result);
+      });
       owner.write("skein:token", { token }, ref);
     });
     pushes.delete(ref);
+    return isReplaced;
   }
 }

@@ -1,6 +1,7 @@
 import { batched } from "../base/microtask.js";
 import { worthReporting } from "../base/time-limit.js";
 import { Cursor } from "./cursor.js";
+import { SendError } from "./message.js";
 import { PresenceList } from "./presence.js";
 
 /** @import { Screen } from "./screen.js" */
@@ -278,14 +279,24 @@ export class SharedTopic {
   }
 
   /**
-   * close leaves the channel, and keeps the unsent messages in the store.
-   * @returns {void}
+   * close leaves the channel, and keeps the unsent messages in the store. They fail only after their writes, because
+   * the reason "client closed" promises that the next client sends them.
+   * @returns {Promise<number>} the number of messages that the store has failed to keep
    */
-  close() {
-    this.channel.store?.saveLastCursor([...this.channel.readers]);
-    this.channel.store?.close();
-    this.channel.outbox.clear("client closed");
+  async close() {
+    const { outbox, readers, store, wire } = this.channel;
+    const unsent = [...outbox.queue];
+    store?.saveLastCursor([...readers]);
+    const closing = store?.close();
+
+    for (const message of unsent) outbox.remove(message, { replied: false });
     for (const screen of this.screens) screen.reader.close();
-    this.channel.wire.leave();
+    wire.leave();
+
+    const lost = new Set(closing ? await closing : unsent);
+    for (const message of unsent) {
+      message.reply.reject(new SendError(message.event, lost.has(message) ? "channel closed" : "client closed"));
+    }
+    return store ? lost.size : 0;
   }
 }

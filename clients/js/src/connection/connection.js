@@ -383,11 +383,12 @@ export class Connection {
   }
 
   /**
-   * pushToken gives the latest token to all channels, and waits for their replies.
-   * @returns {Promise<unknown>}
+   * pushToken gives the latest token to all channels, and reports whether none of them has kept its old one.
+   * @returns {Promise<boolean>}
    */
-  pushToken() {
-    return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.useNewToken()));
+  async pushToken() {
+    const results = await Promise.all(Array.from(this.channels, ({ renewal }) => renewal.useNewToken()));
+    return results.every(Boolean);
   }
 
   /**

@@ -375,7 +375,7 @@ export class LiveList {
   /**
    * reload loads again at the application's request, and returns to a closed channel. Its promise resolves when that
    * load has ended, or cannot begin.
-   * @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => Promise<void>}
+   * @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => Promise<boolean>}
    */
   reload(argument) {
     const { load } = changesOf("list.reload", argument);
@@ -391,7 +391,10 @@ export class LiveList {
     this.updateSoon();
 
     // The listeners do not wait for further messages, because the caller expects the page to show the result.
-    return ended.then(() => this.reporter.notify());
+    return ended.then((succeeded) => {
+      this.reporter.notify();
+      return succeeded;
+    });
   }
 
   /**
@@ -408,7 +411,8 @@ export class LiveList {
    * @returns {void}
    */
   settleReloads() {
-    if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
+    const { call, unfinished } = this.screen.reader.onLoad;
+    if (call === null) this.reloads.loadEnded({ succeeded: !unfinished });
     if (!this.mayLoadSoon) this.reloads.noLoadCanBegin();
   }
 

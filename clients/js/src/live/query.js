@@ -262,11 +262,11 @@ export class LiveQuery {
   /**
    * reload applies the changes, and loads without a pause. The application may know that its user has access again, so
    * closed channels return with a new token.
-   * @type {(argument?: api.QueryChanges) => Promise<void>}
+   * @type {(argument?: api.QueryChanges) => Promise<boolean>}
    */
   reload(argument) {
     this.change(argument);
-    if (this.hasLeft) return Promise.resolve();
+    if (this.hasLeft) return Promise.resolve(false);
 
     for (const { screen } of this.joins.values()) screen.rejoin();
     return this.refetcher.reload();

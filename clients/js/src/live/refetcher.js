@@ -153,7 +153,7 @@ export class Refetcher {
 
   /**
    * reload is like request. Its promise resolves when that load has ended, or an update finds that it cannot begin.
-   * @returns {Promise<void>}
+   * @returns {Promise<boolean>}
    */
   reload() {
     this.request();
@@ -215,7 +215,7 @@ export class Refetcher {
 
     if (permission === "never" || pageIsHidden()) {
       this.reloads.noLoadCanBegin();
-      if (!this.running) this.reloads.loadEnded(); // the load was aborted, and no other one takes its place
+      if (!this.running) this.reloads.loadEnded({ succeeded: false }); // it was aborted, and none takes its place
     }
 
     // An early load uses up its permission, and does not interrupt the wait of the usual one.
@@ -355,7 +355,7 @@ export class Refetcher {
     const time = now();
     const duration = durationOf(running, time);
     this.running = this.error = null;
-    this.reloads.loadEnded();
+    this.reloads.loadEnded({ succeeded: true });
     this.duration = duration ?? 0;
     this.timeLimit.succeeded();
 
@@ -377,7 +377,7 @@ export class Refetcher {
     const time = now();
     this.running = null;
     this.error = error;
-    this.reloads.loadEnded();
+    this.reloads.loadEnded({ succeeded: false });
     this.schedule.failed(time, durationOf(running, time), error);
     this.target.report(error);
   }

@@ -3,27 +3,28 @@
  * that begins after the call may resolve its promise.
  *
  * Each promise is first "waiting", then "covered" once a load has begun, and is resolved when a load ends. If a load is
- * aborted in favour of another one, its promises therefore wait for that other load.
+ * aborted in favour of another one, its promises therefore wait for that other load. The value is true only if the
+ * load has succeeded.
  */
 export class Reloads {
   constructor() {
     /**
      * The calls since the latest load began. That load may have read the data before the caller's write.
      * @private
-     * @type {(() => void)[]}
+     * @type {((succeeded: boolean) => void)[]}
      */
     this.waiting = [];
     /**
      * The calls that preceded the latest load.
      * @private
-     * @type {(() => void)[]}
+     * @type {((succeeded: boolean) => void)[]}
      */
     this.covered = [];
   }
 
   /**
    * add returns the promise for a call of reload.
-   * @returns {Promise<void>}
+   * @returns {Promise<boolean>}
    */
   add() {
     return new Promise((resolve) => this.waiting.push(resolve));
@@ -34,9 +35,9 @@ export class Reloads {
     this.covered = this.covered.concat(this.waiting.splice(0));
   }
 
-  /** @returns {void} */
-  loadEnded() {
-    for (const resolve of this.covered.splice(0)) resolve();
+  /** @type {(outcome: { succeeded: boolean }) => void} */
+  loadEnded({ succeeded }) {
+    for (const resolve of this.covered.splice(0)) resolve(succeeded);
   }
 
   /**
@@ -44,6 +45,6 @@ export class Reloads {
    * @returns {void}
    */
   noLoadCanBegin() {
-    for (const resolve of this.waiting.splice(0)) resolve();
+    for (const resolve of this.waiting.splice(0)) resolve(false);
   }
 }

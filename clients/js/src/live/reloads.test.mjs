@@ -16,7 +16,7 @@ async function opened(t, kind, options) {
 
   function reload() {
     const result = { shown: "pending" };
-    live.reload().then(() => (result.shown = seen.at(-1)));
+    live.reload().then((succeeded) => Object.assign(result, { succeeded, shown: seen.at(-1) }));
     return result;
   }
   return { site, live, tokens, reload };
@@ -53,8 +53,19 @@ for (const kind of ["query", "list"]) {
     const second = reload();
     await site.pass(2000);
     assert.match(first.shown, /^current/);
-    assert.equal(second.shown, 'current [{"id":2}]');
+    assert.deepEqual(second, { shown: 'current [{"id":2}]', succeeded: true });
   });
+
+  for (const name of ["a load that fails", "a load that hangs", "leave", "close", "disconnect"]) {
+    test(`the result of reload of a ${kind} is false after ${name}`, async (t) => {
+      const [limit, begin] = obstacles[name];
+      const { site, live, reload } = await opened(t, kind);
+      begin(site, live);
+      const result = reload();
+      await site.pass(limit, 500);
+      assert.equal(result.succeeded, false);
+    });
+  }
 
   test(`reload of a new ${kind} waits for its first load`, async (t) => {
     const site = Object.assign(new Site(t), { value: [] });

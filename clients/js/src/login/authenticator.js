@@ -192,8 +192,9 @@ export class Authenticator {
    */
   async refresh() {
     const isRenewed = await this.renew();
-    if (isRenewed) await this.owner.pushToken();
-    return isRenewed;
+    if (!isRenewed) return false;
+
+    return this.owner.pushToken();
   }
 
   /**

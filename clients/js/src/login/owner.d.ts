@@ -26,6 +26,6 @@ export interface Owner {
   identified(): void;
   /** Lets only the queries, the lists and the hooks react to such news. */
   notifyUserListeners(): void;
-  /** Gives the latest token to all channels. */
-  pushToken(): Promise<unknown>;
+  /** Gives the latest token to all channels, and reports whether none of them has kept its old one. */
+  pushToken(): Promise<boolean>;
 }

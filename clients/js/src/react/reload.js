@@ -5,8 +5,8 @@ import { returnableFromEffect } from "../base/effect.js";
 /**
  * reloadSoon reloads in a microtask. The application can call reload in an effect that runs before the hook's own, and
  * the load must use the options of that same render.
- * @type {(current: () => SkeinList | SkeinQuery | null) => Promise<void>}
+ * @type {(current: () => SkeinList | SkeinQuery | null) => Promise<boolean>}
  */
 export function reloadSoon(current) {
-  return returnableFromEffect(Promise.resolve().then(() => current()?.reload()));
+  return returnableFromEffect(Promise.resolve().then(() => current()?.reload() ?? false));
 }

@@ -1,5 +1,5 @@
 import { fromBase64, toBase64 } from "../base/base64.js";
-import { callListener, guarded, within } from "../base/callback.js";
+import { callListener, guarded, usualTimeLimit, within } from "../base/callback.js";
 import { SendError, checkedMessage, outgoing } from "../channel/message.js";
 import { nobody } from "../login/stored-author.js";
 import { Authors } from "./authors.js";
@@ -27,6 +27,7 @@ import { Tabs } from "./tabs.js";
  * @property {StoredMessage} stored The message in its stored form.
  * @property {(next: StoredMessage | null, replied?: boolean) => void} change It rewrites the message, or removes it
  *   with null. replied is true if the message leaves because it has its reply.
+ * @property {boolean} [isUnwritten] It is true until the first write of a new message has succeeded.
  *
  * @typedef {object} StoreOptions
  * @property {(error: unknown) => void} report
@@ -350,6 +351,7 @@ export class ChannelStore {
 
     const message = outgoing(content, this.authors.loginOf(slot.stored));
     this.slots.set(message, slot);
+    message.stored.resolve(undefined);
     message.reply.promise.catch((error) => {
       if (!message.announced) this.failedUnseen(message, error);
     });
@@ -476,12 +478,22 @@ export class ChannelStore {
   }
 
   /**
-   * close notes that the client has closed. From now on, messages stay in the store when they leave the queue.
-   * @returns {void}
+   * close notes that the client has closed. From now on, messages stay in the store when they leave the queue. It waits
+   * for their writes, and returns the messages that the next client will not find.
+   * @returns {Promise<Outgoing[]>}
    */
-  close() {
+  async close() {
     this.closed = true;
     this.tidy();
+
+    const slots = [...this.slots];
+    const writes = Promise.all(slots.map(([{ stored }]) => stored.promise.catch(() => {})));
+    await within(usualTimeLimit, "", writes).catch(() => {}); // the client reports a store that is too slow
+
+    // A write can still succeed, but must not send a message that the application has been told to send anew.
+    const unwritten = slots.filter(([, slot]) => slot.isUnwritten);
+    for (const [, slot] of unwritten) slot.change(null);
+    return unwritten.map(([message]) => message);
   }
 
   /** @returns {void} */

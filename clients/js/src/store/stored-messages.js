@@ -3,6 +3,7 @@ import { randomKey } from "../base/random.js";
 import { Item, damaged, parseStored, writesOf } from "./item.js";
 import { KeyIndex, keyOf, runLength, topicOf } from "./key-index.js";
 
+/** @import { Store } from "../../index.js" */
 /** @import { Params } from "../../phoenix.js" */
 /** @import { Slot, StoredMessage } from "./store.js" */
 /**
@@ -189,6 +190,7 @@ export class StoredMessages {
       await this.keyIndex.add(run, number, () => item.write(encodeMessage(first)));
       await ready;
       if (latest && latest !== first) await item.write(encodeMessage(latest));
+      slot.isUnwritten = false;
     });
 
     /** @type {Slot["change"]} */
@@ -202,7 +204,8 @@ export class StoredMessages {
       if (isCancelled && item.isBusy) item.write(null).catch(() => {});
       this.change(item.key, next);
     };
-    return { slot: { id: item.key, stored, change }, written };
+    const slot = { id: item.key, stored, change, isUnwritten: true };
+    return { slot, written };
   }
 
   /**
@@ -226,6 +229,7 @@ export class StoredMessages {
     const result = item.run(write);
     result.then(() => this.retry(item.key), (error) => {
       this.failed.set(item.key, write);
+      failedKeysOf(this.store).add(item.key);
       this.report(error);
     });
     return result;
@@ -238,6 +242,7 @@ export class StoredMessages {
    */
   retry(written) {
     this.failed.delete(written);
+    failedKeysOf(this.store).delete(written);
     const [oldest] = this.failed;
     if (!oldest) return;
 
@@ -255,6 +260,31 @@ export class StoredMessages {
     this.length = 0;
     this.keyIndex.tidy(this.start);
   }
+}
+
+/**
+ * The keys of the messages whose latest write or removal has failed. They outlast their channels.
+ * @type {WeakMap<Store, Set<string>>}
+ */
+const failedKeys = new WeakMap();
+
+/** @type {(store: Store) => Set<string>} */
+function failedKeysOf(store) {
+  const keys = failedKeys.get(store) ?? new Set();
+  failedKeys.set(store, keys);
+  return keys;
+}
+
+/**
+ * takeFailedWrites returns the number of messages under a prefix whose latest write or removal has failed, and forgets
+ * them.
+ * @type {(store: Store, prefix: string) => number}
+ */
+export function takeFailedWrites(store, prefix) {
+  const keys = failedKeysOf(store);
+  const own = [...keys].filter((key) => key.startsWith(`${prefix}:`));
+  for (const key of own) keys.delete(key);
+  return own.length;
 }
 
 /**
