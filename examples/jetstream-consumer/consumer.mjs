@@ -121,6 +121,7 @@ async function publish(lines) {
 }
 
 const nats = await connect({ servers: process.env.NATS_URL });
+// @ts-expect-error The package kv has its own, older copy of the types of a connection.
 const offsets = await new Kvm(nats).create("skein");
 const stream = await jetstream(nats).streams.get(streamName);
 
