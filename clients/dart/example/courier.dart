@@ -14,11 +14,10 @@ class Courier {
         expectedUser: id,
         getToken: _jobs.fetchToken,
         store: store,
-        sharedChannels: true,
         onError: (error, _) => _jobs.showError(error),
       ) {
     client.connect();
-    own = client.join('courier:$id', onLoad: _jobs.loadAll);
+    own = client.join('courier:$id', onLoad: _jobs.loadAll, storeCursor: true);
     _fleet = client.join('fleet', onLoad: () {}); // It has no state.
   }
 

@@ -33,10 +33,9 @@ final Tests channelTests = {
         await scene.accept();
         expect(room.state is ChannelJoined, true);
       },
-  'a topic has one channel, and a closed one names its reason': (scene) async {
+  'a closed channel names its reason': (scene) async {
     final client = await scene.open(scene.client());
     final room = client.join('room');
-    expectThrows<StateError>(() => client.join('room'));
     await scene.accept();
     scene.socket.emit('phx_close', {
       'reason': 'deleted',

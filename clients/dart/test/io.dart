@@ -101,7 +101,11 @@ final Tests platformTests = {
                 expectedUser: expectedUser,
               );
               await scene.open(client, user: 'ada', as: 'ada');
-              final room = client.join('room', onRestore: restored.add);
+              final room = client.join(
+                'room',
+                storeCursor: true,
+                onRestore: restored.add,
+              );
               await room.enqueue('message', {
                 'text': '"ö😀" $count',
               }, key: 'k$count').stored;

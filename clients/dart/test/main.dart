@@ -3,6 +3,7 @@ library;
 
 import 'channel.dart';
 import 'connection.dart';
+import 'cursors.dart';
 import 'io.dart' if (dart.library.js_interop) 'web.dart';
 import 'move.dart';
 import 'pages.dart';
@@ -20,6 +21,7 @@ Future<void> main() => run({
   ...patienceTests,
   ...channelTests,
   ...screenTests,
+  ...cursorTests,
   ...statusTests,
   ...storeTests,
   ...tabTests,

@@ -77,7 +77,6 @@ final class Scene {
     String? expectedUser,
     FutureOr<String> Function()? getToken,
     Store? store,
-    bool sharedChannels = false,
   }) {
     _clients.add(
       Client(
@@ -85,7 +84,6 @@ final class Scene {
         expectedUser: expectedUser,
         getToken: getToken,
         store: store,
-        sharedChannels: sharedChannels,
         onError: (error, _) => errors.add(error),
         dial:
             (
@@ -120,7 +118,7 @@ final class Scene {
   Future<SkeinChannel> joined({Store? store, void Function()? onLoad}) async {
     final room = (await open(
       client(store: store),
-    )).join('room', onLoad: onLoad);
+    )).join('room', onLoad: onLoad, storeCursor: true);
     await accept();
     return room;
   }

@@ -4,8 +4,8 @@ import 'package:skein_client/skein_client.dart';
 
 import 'scene.dart';
 
-Future<SkeinClient> _shared(Scene scene, [Store? store]) =>
-    scene.open(scene.client(store: store, sharedChannels: true), user: 'ada');
+Future<SkeinClient> _opened(Scene scene, [Store? store]) =>
+    scene.open(scene.client(store: store), user: 'ada');
 
 List<Object?> _payloads(SkeinChannel room) {
   final payloads = <Object?>[];
@@ -62,7 +62,7 @@ final Tests screenTests = {
   },
   'a load that always takes 12 s succeeds the second time': (scene) async {
     var loads = 0;
-    final room = (await _shared(scene)).join(
+    final room = (await _opened(scene)).join(
       'room',
       onLoad: () {
         loads++;
@@ -75,7 +75,7 @@ final Tests screenTests = {
     expect([loads, scene.errors.length, room.cursor], [2, 1, 's:h:0']);
   },
   'a late load of the earlier user is followed by another': (scene) async {
-    final (client, slow) = (await _shared(scene), Completer<void>());
+    final (client, slow) = (await _opened(scene), Completer<void>());
     var loads = 0;
     client.join('room', onLoad: () => ++loads == 1 ? slow.future : null);
     await scene.accept();
@@ -87,7 +87,7 @@ final Tests screenTests = {
     expect(loads, 3);
   },
   'a full screen stops no other, and hears of its gap': (scene) async {
-    final client = await _shared(scene);
+    final client = await _opened(scene);
     final (slow, quick) = (client.join('room'), _payloads(client.join('room')));
     await scene.accept();
     for (var offset = 1; offset <= 6; offset++) {
@@ -102,15 +102,15 @@ final Tests screenTests = {
     expect(scene.errors.single is GapException, true);
   },
   'a screen that returns continues at the stored cursor': (scene) async {
-    final client = await _shared(scene, MemoryStore());
-    final first = client.join('room');
+    final client = await _opened(scene, MemoryStore());
+    final first = client.join('room', storeCursor: true);
     _payloads(first);
     await scene.accept();
     first
       ..send('message', {}).ignore()
       ..leave();
     scene.socket.publish(1);
-    client.join('room', params: {'page': 2});
+    client.join('room', storeCursor: true, params: {'page': 2});
     expect(scene.socket.payloads('phx_join').last, {
       'page': 2,
       '_skein': {
@@ -118,14 +118,14 @@ final Tests screenTests = {
         'connections': ['c1'],
       },
     });
-    client.join('room', params: {'page': 3});
+    client.join('room', storeCursor: true, params: {'page': 3});
     await scene.settle();
     expect(scene.errors.single is StateError, true);
   },
   'the connection that sends for a closed screen is stored': (scene) async {
     final store = MemoryStore();
-    final client = await _shared(scene, store);
-    final room = client.join('room');
+    final client = await _opened(scene, store);
+    final room = client.join('room', storeCursor: true);
     _payloads(room);
     await scene.accept();
     room
@@ -138,7 +138,7 @@ final Tests screenTests = {
   'a screen between two logins gets only the messages of the next':
       (scene) async {
         for (final (user, count) in [('ada', 1), ('bob', 0)]) {
-          final client = await _shared(scene);
+          final client = await _opened(scene);
           final restored = <Outgoing>[];
           client
             ..join('room').send('message', {}).ignore()
@@ -187,7 +187,10 @@ final Tests screenTests = {
   },
   'a screen that only sends stores no position': (scene) async {
     final store = MemoryStore();
-    final sender = (await _shared(scene, store)).join('room');
+    final sender = (await _opened(
+      scene,
+      store,
+    )).join('room', storeCursor: true);
     await scene.accept();
     scene.socket.publish(1);
     await scene.settle();
@@ -197,10 +200,10 @@ final Tests screenTests = {
   },
   'leaveAndDiscard also removes messages that are not read yet': (scene) async {
     final store = MemoryStore();
-    final first = await _shared(scene, store);
+    final first = await _opened(scene, store);
     await first.join('room').enqueue('message', {}, key: 'draft').stored;
     await first.close();
-    (await _shared(scene, store)).join('room').leaveAndDiscard();
+    (await _opened(scene, store)).join('room').leaveAndDiscard();
     await scene.settle();
     expect(
       [store.has('draft'), ...scene.socket.frames.map((frame) => frame[3])],

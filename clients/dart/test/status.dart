@@ -65,24 +65,23 @@ final Tests statusTests = {
     await scene.elapse(10);
     expect(scene.errors.single is TimeoutException, true);
   },
-  'a slow load is an error until it returns, also if it is not repeated':
-      (scene) async {
-        final room = (await scene.open(scene.client())).join(
-          'room',
-          onLoad: () => Future<void>.delayed(const Duration(seconds: 15)),
-        );
-        final changes = <Object>[];
-        room.loadChanges.listen(
-          (loaded) => changes.add([loaded, room.loadError is TimeoutException]),
-        );
-        await scene.accept();
-        expect([room.loaded, room.loadError], [false, null]);
-        await scene.elapse(15);
-        expect(changes, [
-          [false, true],
-          [true, false],
-        ]);
-      },
+  'a slow load is an error until its repetition has returned': (scene) async {
+    final room = (await scene.open(scene.client())).join(
+      'room',
+      onLoad: () => Future<void>.delayed(const Duration(seconds: 15)),
+    );
+    final changes = <Object>[];
+    room.loadChanges.listen(
+      (loaded) => changes.add([loaded, room.loadError is TimeoutException]),
+    );
+    await scene.accept();
+    expect([room.loaded, room.loadError], [false, null]);
+    await scene.elapse(27);
+    expect(changes, [
+      [false, true],
+      [true, false],
+    ]);
+  },
   'a listener that throws leaves the state unloaded until the next load':
       (scene) async {
         final room = await scene.joined(onLoad: () {});

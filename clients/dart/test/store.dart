@@ -5,7 +5,7 @@ import 'package:skein_client/skein_client.dart';
 import 'scene.dart';
 
 final Tests storeTests = {
-  'close keeps unsent messages in the store, and leave removes them':
+  'close keeps unsent messages in the store, and a discard removes them':
       (scene) async {
         final store = MemoryStore();
         final first = scene.client(store: store);
@@ -24,7 +24,7 @@ final Tests storeTests = {
               restored.add([message.event, message.payload, message.key]),
         );
         await scene.settle();
-        room.leave();
+        room.leaveAndDiscard();
         second.join('room', onRestore: restored.add);
         await scene.settle();
         expect(restored, [
@@ -87,7 +87,9 @@ final Tests storeTests = {
     final store = MemoryStore()
       ..values['skein:unsent:room'] = '["unread"]'
       ..readable = Completer<void>().future;
-    final room = (await scene.open(scene.client(store: store))).join('room');
+    final room = (await scene.open(
+      scene.client(store: store),
+    )).join('room', storeCursor: true);
     final result = outcome(room.send('message', {}));
     await scene.elapse(10);
     await scene.accept();
@@ -270,7 +272,7 @@ final Tests storeTests = {
         final [left, room] = [client.join('left'), client.join('room')];
         final dropped = outcome(left.send('message', {}));
         await scene.settle();
-        left.leave();
+        left.leaveAndDiscard();
         await client.close();
         final tooLate = outcome(room.send('message', {}));
         await scene.settle();

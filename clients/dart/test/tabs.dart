@@ -35,7 +35,6 @@ final Tests tabTests = {
       final client = scene.client(
         expectedUser: 'ada',
         store: kind == 'tabs' ? _Tab(store) : store,
-        sharedChannels: true,
       );
       await scene.open(client, as: 'ada');
       final join = scene.socket.payloads('phx_join').single;
@@ -45,7 +44,7 @@ final Tests tabTests = {
       expect(scene.socket.payloads('message').toList(), [
         for (var n = 0; n < 3; n++) {'text': 'ö😀 $n'},
       ]);
-      client.join('room');
+      client.join('room', storeCursor: true);
       await scene.settle();
       final rejoin = scene.socket.payloads('phx_join').last;
       expect('$rejoin'.contains('since: s:h:1'), true);
@@ -55,11 +54,8 @@ final Tests tabTests = {
     'tabs keep the messages of each other and of 0.6.0, with expectedUser $user':
         (scene) async {
           final store = MemoryStore();
-          SkeinClient open(Store store) => scene.client(
-            expectedUser: user,
-            store: store,
-            sharedChannels: true,
-          );
+          SkeinClient open(Store store) =>
+              scene.client(expectedUser: user, store: store);
           final old = open(store);
           await old.join('room').enqueue('message', {}, key: 'old').stored;
           await old.close();

@@ -7,7 +7,7 @@ import 'package:skein_client/src/tokens.dart';
 import 'scene.dart';
 
 SkeinClient _client(Scene scene, String user, Store store) =>
-    scene.client(expectedUser: user, store: store, sharedChannels: true);
+    scene.client(expectedUser: user, store: store);
 
 /// Leaves one unsent message for `room` in the store.
 Future<void> _leave(
@@ -326,7 +326,7 @@ final Tests userTests = {
       scene.client(getToken: () => '${++requests}'),
       as: 'ada',
     );
-    client.join('room');
+    client.join('room', storeCursor: true);
     await scene.accept();
     await client.refreshToken();
     scene.socket.reply('skein:token', {
@@ -339,7 +339,7 @@ final Tests userTests = {
   'a topic without a history leaves no trace': (scene) async {
     final store = MemoryStore();
     final client = await scene.open(_client(scene, 'ada', store), as: 'ada');
-    client.join('room').messages.listen(null);
+    client.join('room', storeCursor: true).messages.listen(null);
     for (var n = 0; n < 2; n++) {
       await scene.settle();
       scene.socket.reply('phx_join', {});

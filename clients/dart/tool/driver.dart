@@ -30,7 +30,6 @@ final class _Driver extends App implements Store {
           : () async => await ask('token') as String,
       store: _stored == null ? null : this,
       heartbeatInterval: Duration(milliseconds: command['heartbeat_ms'] as int),
-      sharedChannels: command['shared'] == true,
       onError: (error, _) => _showError(error),
     );
   }
@@ -90,15 +89,28 @@ final class _Driver extends App implements Store {
 
   SkeinChannel _join(Fields command) {
     final source = {'topic': command['topic'], 'screen': ?command['screen']};
-    final channel = _client.join(
-      command['topic'] as String,
-      params: command['params'] as Fields,
-      onLoad: command['load'] == false ? null : () => ask('load', source),
-      onRestore: (message) {
-        _follow(message.payload, message.response);
-        _callback('restored', {...source, 'id': message.payload['id']});
-      },
-    );
+    final topic = command['topic'] as String;
+    final params = command['params'] as Fields;
+    final onLoad = command['load'] == false ? null : () => ask('load', source);
+    void onRestore(Outgoing message) {
+      _follow(message.payload, message.response);
+      _callback('restored', {...source, 'id': message.payload['id']});
+    }
+
+    final channel = command['store_cursor'] == true
+        ? _client.join(
+            topic,
+            params: params,
+            onLoad: onLoad,
+            onRestore: onRestore,
+            storeCursor: true,
+          )
+        : _client.join(
+            topic,
+            params: params,
+            onLoad: onLoad,
+            onRestore: onRestore,
+          );
     void show(ChannelState state) {
       if (state is ChannelJoined) report('joined', source);
       if (state is ChannelClosed) report('closed', source);
@@ -122,25 +134,58 @@ final class _Driver extends App implements Store {
     final messages = channel.messages
         .where((message) => message.event == 'message')
         .map((message) => {...source, 'payload': message.payload});
+    Future<void>? display(Fields fields) {
+      report('message', fields);
+      return _endIfLast(command, channel, fields);
+    }
+
+    Future<void> handle(Fields fields) async {
+      final answer = ask('message', fields)..ignore();
+      await _endIfLast(command, channel, fields);
+      await answer;
+    }
+
     // Apps use both ways to listen, so screens take turns.
     if (command['ask'] != true) {
-      messages.listen((fields) => report('message', fields));
+      messages.listen(display);
     } else if (_channels.length.isOdd) {
-      messages.listen((fields) => ask('message', fields));
+      messages.listen(handle);
     } else {
-      unawaited(_loop(messages));
+      unawaited(_loop(messages, handle));
     }
     return channel;
   }
 
-  Future<void> _loop(Stream<Fields> messages) async {
+  Future<void>? _endIfLast(
+    Fields command,
+    SkeinChannel channel,
+    Fields fields,
+  ) {
+    if (fields case {'payload': {'last': true}}) {
+      switch (command['ends']) {
+        case 'close':
+          return _client.close();
+        case 'leave':
+          channel.leave();
+        case 'rejoin':
+          channel.leave();
+          _channels[(command['topic'], command['screen'])] = _join(command);
+      }
+    }
+    return null;
+  }
+
+  Future<void> _loop(
+    Stream<Fields> messages,
+    Future<void> Function(Fields fields) handle,
+  ) async {
     try {
       await for (final fields in messages) {
-        await ask('message', fields);
+        await handle(fields);
       }
     } on Exception catch (error) {
       report('error', {'text': '$error'});
-      await _loop(messages);
+      await _loop(messages, handle);
     }
   }
 

@@ -45,8 +45,7 @@ final class _Guide extends App implements Jobs {
         _courier.moved(lat.toDouble(), lng.toDouble());
       case {'do': 'watch'}:
         followFleet(
-          SkeinClient(_url, getToken: fetchToken, sharedChannels: true)
-            ..connect(),
+          SkeinClient(_url, getToken: fetchToken)..connect(),
           fetchPositions: () async => await ask('positions') as List<Object?>,
           clear: () => report('clear'),
           draw: (position) => report('draw', position! as Fields),

@@ -66,7 +66,7 @@ private fun JsonObject.screen(): Fields = filterKeys { it == "topic" || it == "s
 
 private class App(private val options: JsonObject) {
     private val name = options.string("client")
-    private val channels = HashMap<Fields, SkeinChannel>()
+    private val channels = ConcurrentHashMap<Fields, SkeinChannel>()
     private val stuck = ConcurrentHashMap<String, RetryException>()
     private val client = SkeinClient(
         url = options.string("url"),
@@ -75,7 +75,6 @@ private class App(private val options: JsonObject) {
         store = (options["store"] as? JsonObject)?.let(::PrintingStore),
         httpClient = httpClient,
         heartbeatInterval = options.getValue("heartbeat_ms").jsonPrimitive.int.milliseconds,
-        sharedChannels = options.flag("shared") == true,
         expectedUser = options["expected_user"]?.jsonPrimitive?.contentOrNull,
         onError = {
             if (it is RetryException) stuck[it.payload.string("id")] = it
@@ -103,16 +102,19 @@ private class App(private val options: JsonObject) {
     private fun join(command: JsonObject) {
         val screen = command.screen()
         val load: suspend () -> Unit = { ask("load", screen) }
-        val channel = client.join(
-            command.string("topic"),
-            command.getValue("params").jsonObject,
-            onRestore = { message ->
-                print("restored", screen) { put("id", message.payload.string("id")) }
-                report(message)
-                throwIfAsked()
-            },
-            onLoad = load.takeIf { command.flag("load") != false },
-        )
+        val onLoad = load.takeIf { command.flag("load") != false }
+        val onRestore = { message: Outgoing ->
+            print("restored", screen) { put("id", message.payload.string("id")) }
+            report(message)
+            throwIfAsked()
+        }
+        val topic = command.string("topic")
+        val params = command.getValue("params").jsonObject
+        val channel = if (command.flag("store_cursor") == true) {
+            client.join(topic, params, storeCursor = true, onRestore, onLoad)
+        } else {
+            client.join(topic, params, onRestore = onRestore, onLoad = onLoad)
+        }
         channels[screen] = channel
         scope.launch {
             channel.state.collect { state ->
@@ -132,12 +134,34 @@ private class App(private val options: JsonObject) {
         channel.messages
             .filter { it.event == "message" }
             .map { screen + ("payload" to it.payload) }
-            .onEach { if (command.flag("ask") == true) ask("message", it) else print("message", it) }
+            .onEach { fields ->
+                val end = suspend { endIfLast(command, channel, fields) }
+                if (command.flag("ask") == true) {
+                    ask("message", fields, meanwhile = end)
+                } else {
+                    print("message", fields)
+                    end()
+                }
+            }
             .retry { error ->
                 printError(error)
                 true
             }
             .launchIn(scope)
+    }
+
+    private suspend fun endIfLast(command: JsonObject, channel: SkeinChannel, message: Fields) {
+        if ((message["payload"] as? JsonObject)?.flag("last") != true) return
+        when (command["ends"]?.jsonPrimitive?.contentOrNull) {
+            "leave" -> channel.leave()
+
+            "close" -> client.closeAndJoin()
+
+            "rejoin" -> {
+                channel.leave()
+                join(command)
+            }
+        }
     }
 
     private fun send(channel: SkeinChannel, payload: JsonObject) {
@@ -180,11 +204,12 @@ private class App(private val options: JsonObject) {
         }
     }
 
-    private suspend fun ask(event: String, about: Fields = emptyMap()): String {
+    private suspend fun ask(event: String, about: Fields = emptyMap(), meanwhile: suspend () -> Unit = {}): String {
         val request = lastRequest.incrementAndGet()
         val answer = CompletableDeferred<String>()
         requests[request] = answer
         print(event, about) { put("request", request) }
+        meanwhile()
         return answer.await()
     }
 

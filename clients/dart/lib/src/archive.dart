@@ -3,6 +3,7 @@ import 'dart:convert';
 
 import 'exceptions.dart';
 import 'frame.dart';
+import 'handover.dart';
 import 'index.dart';
 import 'message_keys.dart';
 import 'outbox.dart';
@@ -26,6 +27,7 @@ final class Archive {
     this._outbox, {
     required this.index,
     required this.params,
+    required this.onHandoverEnd,
     required this.onError,
   });
 
@@ -37,15 +39,26 @@ final class Archive {
   late final Layout? _shared = _users.expected == null ? null : _layoutAt('');
   final Index? index;
   final String Function() params;
+  final void Function() onHandoverEnd;
   final void Function(Object error, StackTrace stackTrace) onError;
 
   final _inherited = <QueuedMessage>{};
   Object? _storedCursor;
+  Handover? _handover; // The latest one, which has replaced the stored cursor.
   bool _isClosed = false;
   StoreException? _readError;
 
   /// Whether [read] has finished. Earlier writes would replace unread messages.
   bool isRead = false;
+
+  /// Whether the screens have begun behind a message that a listener still had.
+  bool hasOvertaken = false;
+
+  /// Whether [bookmark] depends on the listener of a closed screen.
+  bool get awaitsListener => _handover?.isRunning ?? false;
+
+  /// The messages whose write has succeeded.
+  Set<QueuedMessage> get storedMessages => {..._inherited, ..._pages.messages};
 
   /// Whether the messages of the queue go to a store.
   bool get isWritable => isRead && !_isClosed && _store.isOpen;
@@ -64,19 +77,30 @@ final class Archive {
 
   String get _cursorKey => '${_users.prefix}cursor:$_topic';
 
+  bool get _maySaveCursor {
+    final hasSkipped = hasOvertaken && (_handover?.hasFailed ?? false);
+    final isTaken = Handover.find(_store, _cursorKey) != null;
+    return isWritable && !hasSkipped && !isTaken;
+  }
+
   /// Reads the store, and returns its messages after adding them to the outbox.
   Future<List<QueuedMessage>> read() async {
+    Handover? running;
     try {
       final (head, cursor, _) = await _store.inTime(
         (
           _store.read(_pages.headKey),
-          _store.read(_cursorKey),
+          _store.read(
+            _cursorKey,
+            onTurn: () => running = Handover.find(_store, _cursorKey),
+          ),
           index?.read() ?? _users.restored,
         ).wait,
       );
       await _pages.read(head, _decode);
       _storedCursor = cursor;
       if (_shared case final shared?) await _inherit(shared);
+      if (running case final handover?) _follow(handover);
     } on StoreException catch (error) {
       // The channel continues from memory, and the store keeps what it has.
       _readError = error;
@@ -91,15 +115,30 @@ final class Archive {
   }
 
   void saveCursor(Login login, Bookmark bookmark) {
-    // A topic without a history leaves no trace.
-    final isEmpty = bookmark.cursor == null && bookmark.connections.isEmpty;
-    if (!isWritable || (isEmpty && this.bookmark == null)) return;
-    _storedCursor = isEmpty ? null : _encodeCursor(login, bookmark);
-    _store.write(_cursorKey, _storedCursor);
+    final entry = _encodeCursor(_users.authorOf(login), bookmark);
+    if (!_maySaveCursor || (entry == null && this.bookmark == null)) return;
+    _storedCursor = entry;
+    _store.write(_cursorKey, entry);
+  }
+
+  /// Stores the bookmark that running listeners [reach], also after [close].
+  void handOver(Login login, Bookmark expected, Future<Bookmark> reach) {
+    if (!_maySaveCursor) return;
+    final author = _users.authorOf(login);
+    final handover = Handover(
+      _store,
+      _cursorKey,
+      _encodeCursor(author, expected),
+    );
+    hasOvertaken = false;
+    _follow(handover);
+    unawaited(
+      reach.then((reached) => handover.end(_encodeCursor(author, reached))),
+    );
   }
 
   /// Drops the cursor of the earlier user, who may have had no name.
-  void forgetCursor() => _storedCursor = null;
+  void forgetCursor() => _storedCursor = _handover = null;
 
   void saveMessages() {
     if (_readError case final error?) _refuse(_outbox.messages, error);
@@ -116,11 +155,26 @@ final class Archive {
       ? MessageKeys(_store, prefix, _topic, prefix.isEmpty ? null : params)
       : Pages(_store, prefix, _topic);
 
-  Map<String, Object?> _encodeCursor(Login login, Bookmark bookmark) => {
-    ...encodeAuthor(_users.authorOf(login)),
-    'cursor': bookmark.cursor,
-    'connections': bookmark.connections,
-  };
+  void _follow(Handover handover) {
+    _handover = handover;
+    _storedCursor = handover.entry;
+    unawaited(
+      handover.ended.then((_) {
+        if (_handover == handover) _storedCursor = handover.entry;
+        if (!_isClosed) onHandoverEnd();
+      }),
+    );
+  }
+
+  // A topic without a history leaves no trace.
+  Map<String, Object?>? _encodeCursor(Author author, Bookmark bookmark) =>
+      bookmark.cursor == null && bookmark.connections.isEmpty
+      ? null
+      : {
+          ...encodeAuthor(author),
+          'cursor': bookmark.cursor,
+          'connections': bookmark.connections,
+        };
 
   Future<void> _inherit(Layout shared) async {
     final (head, cursor) = await _store.inTime(

@@ -7,6 +7,7 @@ import 'client.dart';
 import 'exceptions.dart';
 import 'frame.dart';
 import 'outbox.dart';
+import 'outgoing.dart';
 import 'patience.dart';
 import 'position.dart';
 import 'presence.dart';
@@ -39,6 +40,10 @@ final class Channel {
       outbox,
       index: _client.index,
       params: () => _params,
+      onHandoverEnd: () {
+        saveCursor();
+        if (_handoverLimit != null) join();
+      },
       onError: _client.report,
     );
     userLearned();
@@ -64,10 +69,13 @@ final class Channel {
   var _login = Login(); // The position and the screens have this user's data.
   String? _joinedAs; // The user whom the edge has named for this channel only.
   bool _discardsStored = false;
+  List<QueuedMessage> _suspended = const []; // They wait for the last writes.
+  Timer? _handoverLimit; // The join waits for the listener of a closed screen.
 
   // These come from the first screen.
   String _params;
   bool _needsPosition = true;
+  bool _usesBookmark = true;
 
   String? _joinRef; // That of the latest join.
   bool _hasReply = false; // A join on this connection has one.
@@ -76,9 +84,10 @@ final class Channel {
 
   PresenceList get presence => _presence.list;
 
-  bool get hasScreens => _screens.isNotEmpty;
-
   bool get mayDeliver => _client.users.isSame(_login) ?? false;
+
+  Iterable<Screen> get _storing =>
+      _screens.where((screen) => screen.storeCursor);
 
   /// Adds a screen, whose [params] are JSON.
   void add(Screen screen, {required String params, required String? since}) {
@@ -86,6 +95,8 @@ final class Channel {
     if (_screens.length == 1) {
       _params = params;
       _needsPosition = true;
+      _usesBookmark = screen.storeCursor;
+      _archive.hasOvertaken = false;
       screen.inbox.restore(since);
       if (_state is! ChannelWaiting) {
         _enter(const ChannelWaiting()); // It has stayed only to send.
@@ -105,6 +116,9 @@ final class Channel {
   }
 
   void remove(Screen screen) {
+    final isLastToStore = _storing.singleOrNull == screen;
+    if (isLastToStore) _handOver();
+    screen.enter(const ChannelClosed());
     _screens.remove(screen);
     saveCursor();
     _leaveIfIdle();
@@ -124,10 +138,9 @@ final class Channel {
   /// Stores the cursor of the slowest screen, once each of them has one.
   void saveCursor() {
     final cursors = [
-      for (final screen in _screens)
-        if (screen.storeCursor) screen.cursor,
+      for (final screen in _storing) screen.cursor,
       // A channel that only sends still adds connections to the stored cursor.
-      if (_screens.isEmpty) ?_archive.bookmark?.cursor,
+      if (_screens.isEmpty && _usesBookmark) ?_archive.bookmark?.cursor,
     ];
     if (cursors.isEmpty || _needsPosition) return;
     _archive.saveCursor(_login, (
@@ -154,9 +167,22 @@ final class Channel {
   /// Closes the channel, but leaves its unsent messages in the store.
   void suspend() {
     final isKept = _archive.isWritable;
+    _handOver();
     _archive.close();
-    if (isKept) outbox.close(const ClientClosedException());
+    if (isKept) _suspended = outbox.takeAll();
     _close();
+  }
+
+  /// Follows [suspend] and the last writes, which decide about each message.
+  void endSuspended() {
+    final stored = _archive.storedMessages;
+    for (final message in _suspended) {
+      message.completeError(
+        stored.contains(message)
+            ? const ClientClosedException()
+            : const ChannelClosedException(),
+      );
+    }
   }
 
   /// Joins now, if the channel waits and there is a connection.
@@ -167,6 +193,16 @@ final class Channel {
       return;
     }
     _backoff.cancel();
+    if (_awaitsListener) {
+      // The listener may be waiting for this join.
+      _handoverLimit ??= Timer(patience, () {
+        _handoverLimit = null;
+        _archive.hasOvertaken = true;
+        join();
+      });
+      return;
+    }
+    _endWait();
     if (_needsPosition) _findPosition();
     final params = {
       ...jsonDecode(_params) as Map<String, Object?>,
@@ -297,11 +333,41 @@ final class Channel {
     join();
   }
 
+  bool get _awaitsListener {
+    final needsBookmark = _needsPosition && _usesBookmark;
+    return needsBookmark && _archive.awaitsListener && !_archive.hasOvertaken;
+  }
+
+  void _endWait() {
+    _handoverLimit?.cancel();
+    _handoverLimit = null;
+  }
+
+  /// Precedes the close of all screens that store the cursor. The messages that
+  /// their listeners still handle count too.
+  void _handOver() {
+    final inboxes = [for (final screen in _storing) screen.inbox];
+    if (_needsPosition || !inboxes.any((inbox) => inbox.isBusy)) return;
+    final stored = _archive.bookmark?.cursor;
+    final connections = _position.connections;
+    Bookmark slowest(Iterable<String?> cursors) => (
+      cursor: cursors.reduce(Position.earlier) ?? stored,
+      connections: connections,
+    );
+    _archive.handOver(
+      _login,
+      slowest(inboxes.map((inbox) => inbox.expectedCursor)),
+      Future.wait(
+        inboxes.map((inbox) => inbox.ended.then((_) => inbox.cursor)),
+      ).then(slowest),
+    );
+  }
+
   // This waits for a connection, because only then is the user known.
   void _findPosition() {
     _needsPosition = false;
     final first = _screens.firstOrNull;
-    final stored = first?.storeCursor == false ? null : _archive.bookmark;
+    final stored = _usesBookmark ? _archive.bookmark : null;
     _position.latest = first?.cursor ?? stored?.cursor;
     if (_position.connections.isEmpty) {
       _position.connections = stored?.connections ?? const [];
@@ -415,6 +481,8 @@ final class Channel {
   }
 
   void _close([String? reason]) {
+    _handOver();
+    _endWait();
     _enter(ChannelClosed(reason));
     _client.channels.remove(topic);
     _backoff.cancel();

@@ -19,7 +19,7 @@ import 'users.dart';
 /// A connection to Skein that stays open, and its channels.
 ///
 /// ```dart
-/// final client = SkeinClient(url, expectedUser: 'ada', sharedChannels: true);
+/// final client = SkeinClient(url, expectedUser: 'ada');
 /// client.connect();
 /// final room = client.join('room:1', onLoad: loadMessages);
 /// room.messages.listen(show);
@@ -35,11 +35,7 @@ abstract interface class SkeinClient {
   /// The client calls [getToken] whenever it needs a new token. A call that
   /// throws, or that takes more than 10 seconds, is repeated after a pause.
   /// The connect handler receives the [params]. With a [store], unsent messages
-  /// and cursors survive the end of the app.
-  ///
-  /// Set [sharedChannels] in every new app. Several screens can then [join] one
-  /// topic, unsent messages outlive their screen, and messages wait for `onLoad`
-  /// and for an async listener.
+  /// survive the end of the app, and so do the cursors that you store.
   ///
   /// A connection is replaced if nothing arrives for one [heartbeatInterval]
   /// after a heartbeat. [onError] receives the errors that the client recovers
@@ -52,7 +48,6 @@ abstract interface class SkeinClient {
     FutureOr<String> Function()? getToken,
     Map<String, String> params,
     Store? store,
-    bool sharedChannels,
     Duration heartbeatInterval,
     void Function(Object error, StackTrace stackTrace)? onError,
   }) = Client;
@@ -91,34 +86,33 @@ abstract interface class SkeinClient {
   ///
   /// [onLoad] is called whenever the app must load its state from its backend:
   /// after the first join, and after messages were lost. It is repeated until
-  /// it succeeds. Messages wait for it with `sharedChannels`, and otherwise
-  /// continue. The load can contain them too, so merge by id. Without [onLoad],
-  /// lost messages cause a `GapException` in `onError`.
+  /// it succeeds. Messages wait for it. The load can contain them too, so merge
+  /// by id. Without [onLoad], lost messages cause a `GapException` in `onError`.
   ///
   /// A channel with a cursor continues there, and calls [onLoad] only if
-  /// messages were lost. The cursor is [since], or else the one in the store.
-  /// So set [storeCursor] to `false` unless the app stores its state too.
+  /// messages were lost. The cursor is [since], or else with [storeCursor] the
+  /// one in the store. Set that only if the app stores the topic's state too.
   ///
   /// [onRestore] receives the user's unsent messages from before this call, once
   /// the user is known. Without it, errors of stored messages go to `onError`.
   ///
-  /// With `sharedChannels`, a further call for a topic shares the join and the
-  /// [params] of the first one, and always calls its own [onLoad]. Otherwise it
-  /// throws a [StateError].
+  /// A further call for a topic shares the join and the [params] of the first
+  /// one, and always calls its own [onLoad].
   SkeinChannel join(
     String topic, {
     Map<String, Object?> params = const {},
     FutureOr<void> Function()? onLoad,
     void Function(Outgoing message)? onRestore,
-    bool storeCursor = true,
+    bool storeCursor = false,
     String? since,
   });
 
   /// Disconnects, closes all channels, and waits up to 10 s for the store.
   ///
   /// Unsent messages that stay in the store fail with `client closed`, and the
-  /// next client sends them. You can create that client at once, because it
-  /// waits for the last writes. This client cannot be used afterwards.
+  /// next client sends them. The others fail with `channel closed`. You can
+  /// create the next client at once, because it waits for the last writes. This
+  /// client cannot be used afterwards.
   Future<void> close();
 }
 
@@ -143,7 +137,6 @@ final class Client implements SkeinClient {
     FutureOr<String> Function()? getToken,
     Map<String, String> params = const {},
     Store? store,
-    this.sharedChannels = false,
     Duration heartbeatInterval = const Duration(seconds: 30),
     void Function(Object error, StackTrace stackTrace)? onError,
     Dial dial = PlatformTransport.new,
@@ -187,7 +180,6 @@ final class Client implements SkeinClient {
     );
   }
 
-  final bool sharedChannels;
   late final Connection connection;
   late final JsonStore store;
   late final Users users;
@@ -198,6 +190,8 @@ final class Client implements SkeinClient {
   final void Function(Object error, StackTrace stackTrace) _onError;
   final _states = StreamController<ClientState>.broadcast();
   Future<void>? _closing;
+
+  bool get isClosed => _closing != null;
 
   @override
   ClientState get state => connection.state;
@@ -247,18 +241,13 @@ final class Client implements SkeinClient {
     Map<String, Object?> params = const {},
     FutureOr<void> Function()? onLoad,
     void Function(Outgoing message)? onRestore,
-    bool storeCursor = true,
+    bool storeCursor = false,
     String? since,
   }) {
     _checkNotClosed();
     checkJson(topic, 'topic');
     checkJson(since, 'since');
     final json = encodePayload(params);
-    if (!sharedChannels && (channels[topic]?.hasScreens ?? false)) {
-      throw StateError(
-        'The client has a channel for "$topic" already; use it, leave it first, or set sharedChannels',
-      );
-    }
     final channel = channels[topic] ??= Channel(this, topic, json);
     final screen = Screen(
       this,
@@ -272,7 +261,7 @@ final class Client implements SkeinClient {
   }
 
   @override
-  Future<void> close() => _closing ??= store.close(after: _suspend());
+  Future<void> close() => _closing ??= _close();
 
   /// Passes an error to the app later, so that the caller's state stays intact.
   void report(Object error, StackTrace stackTrace) => Future.microtask(
@@ -288,6 +277,14 @@ final class Client implements SkeinClient {
     _userLearned();
   }
 
+  Future<void> _close() async {
+    final ending = [...channels.values];
+    await store.close(after: _suspend());
+    for (final channel in ending) {
+      channel.endSuspended();
+    }
+  }
+
   Future<void> _suspend() async {
     disconnect();
     await [for (final channel in channels.values) channel.restored].wait;
@@ -298,7 +295,7 @@ final class Client implements SkeinClient {
   }
 
   void _checkNotClosed() {
-    if (_closing != null) throw StateError('The client is closed');
+    if (isClosed) throw StateError('The client is closed');
   }
 
   void _stateChanged(ClientState state) {

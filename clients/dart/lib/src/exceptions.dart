@@ -39,7 +39,7 @@ final class ChannelClosedException extends SendException {
 
 /// The client is closed, and leaves the message in the store for the next one.
 ///
-/// Do not send it again, unless `Outgoing.stored` fails.
+/// Do not send it again.
 final class ClientClosedException extends SendException {
   /// Creates the exception.
   const ClientClosedException() : super('client closed');

@@ -29,7 +29,7 @@ typedef _Entry = ({Message? message, String? position, int size});
 final class Inbox {
   Inbox(
     this._topic, {
-    required this.isShared,
+    required this.isStopped,
     required FutureOr<void> Function()? onLoad,
     required bool Function() mayLoad,
     required this.mayDeliver,
@@ -40,13 +40,12 @@ final class Inbox {
   }) {
     _loader = Loader(
       onLoad,
-      repeatsSlowCalls: isShared,
       mayLoad: mayLoad,
       onChange: wake,
       onError: onError,
     );
     _listener = Listener(
-      awaitsCallbacks: isShared,
+      isStopped: isStopped,
       onReady: wake,
       onFailure: _loader.fail,
       onError: onError,
@@ -57,8 +56,10 @@ final class Inbox {
   static const _entrySize = 100;
 
   final String _topic;
-  final bool isShared;
   final bool Function() mayDeliver;
+
+  /// Returns whether the listener only finishes the message that it has.
+  final bool Function() isStopped;
 
   /// Asks for the messages after a position, for which there was no room.
   final void Function(String? position) onRoom;
@@ -81,7 +82,9 @@ final class Inbox {
   bool _isAwake = false;
   bool _isClosed = false;
   String? _received;
+  String? _given;
   String? _handled;
+  final _ended = Completer<void>();
 
   /// The position up to which the app has everything.
   String? cursor;
@@ -91,6 +94,20 @@ final class Inbox {
   bool get isLoaded => _hasJoined && !_loader.isDue;
 
   Object? get loadError => _loader.error;
+
+  /// Whether the listener has a message, or is about to get one.
+  bool get isBusy =>
+      _listener.isBusy ||
+      (_listener.isReady && _entries.isNotEmpty && !_isHeld);
+
+  /// What [cursor] will be after the close, if the listener succeeds.
+  String? get expectedCursor {
+    if (_loader.isDue || !isBusy) return cursor;
+    return (isStopped() ? _given : _received) ?? cursor;
+  }
+
+  /// Completes after the close, when the listener is no longer busy.
+  Future<void> get ended => _ended.future;
 
   Stream<Message> get messages => _listener.stream;
 
@@ -112,7 +129,7 @@ final class Inbox {
       // A topic without a history promises nothing between two joins.
       if (_hasBegun && (position ?? _received) != null) _reportGap();
       // Messages from before the gap would overwrite what the load brings.
-      if (isShared && _loader.canLoad) clear();
+      if (_loader.canLoad) clear();
       _received = position;
       _hasOverflowed = false;
       _loader.start(delay: pause);
@@ -138,11 +155,11 @@ final class Inbox {
     _entries = Queue();
     _backlog = 0;
     _hasOverflowed = false;
-    _received = null;
+    _received = _given = null;
     _loader.stop();
   }
 
-  /// Ends the stream after the messages that wait.
+  /// Ends the stream after the messages that wait, unless it [isStopped].
   void close() {
     _isClosed = true;
     _hasOverflowed = false;
@@ -159,7 +176,7 @@ final class Inbox {
   }
 
   bool get _isHeld =>
-      !_isClosed && (!mayDeliver() || (isShared && _loader.isRunning));
+      isStopped() || (!_isClosed && (!mayDeliver() || _loader.isRunning));
 
   void _deliver() {
     _isAwake = false;
@@ -171,11 +188,15 @@ final class Inbox {
     while (_entries.isNotEmpty && _listener.isReady && !_isHeld) {
       final entries = _entries;
       if (entries.first.message case final message?) {
+        _given = entries.first.position;
         _listener.give(message, () => _pass(entries));
       } else {
         _pass(entries);
       }
     }
+    if (_listener.isBusy) return;
+    if (_isClosed && !_ended.isCompleted) _ended.complete();
+    if (_isClosed && isStopped()) _entries.clear();
     if (_entries.isNotEmpty) return;
     if (_isClosed) _listener.end();
     if (!_hasOverflowed) return;

@@ -8,15 +8,16 @@ import 'patience.dart';
 /// exceptions of its callback to the zone.
 final class Listener<T> {
   Listener({
-    required this.awaitsCallbacks,
+    required this.isStopped,
     required this.onReady,
     required this.onFailure,
     required this.onError,
   });
 
-  final bool awaitsCallbacks;
+  /// Returns whether the app has said that it wants no further value.
+  final bool Function() isStopped;
 
-  /// Follows each change that can set [isReady].
+  /// Follows each change that can set [isReady], or clear [isBusy].
   final void Function() onReady;
 
   /// Follows an exception of the callback of `listen`.
@@ -28,17 +29,25 @@ final class Listener<T> {
   StreamController<T>? _controller;
   void Function()? _onHandled; // It belongs to the value that the app has now.
   bool _isAwaiting = false;
+  bool _isCalling = false; // A callback runs that is not the one of a loop.
   bool _isWatched = true;
   Timer? _alarm;
 
   /// Whether the app waits for a value. `await for` pauses while it has one.
   bool get isReady => _controller?.isPaused == false && !_isAwaiting;
 
+  /// Whether the app has a value whose outcome is still open.
+  bool get isBusy => _onHandled != null;
+
   /// Calls [onHandled] unless the subscription ends in the middle of [value].
   void give(T value, void Function() onHandled) {
     _onHandled = onHandled;
     _controller!.add(value);
     if (isReady) _handled();
+    if (_controller == null && !_isAwaiting) {
+      // The callback has canceled. If it has also left, it has not failed.
+      isStopped() ? _handled() : _release();
+    }
     if (_onHandled == null || !_isWatched) return;
     final error = TimeoutException('A listener has not returned', patience);
     _alarm = Timer(patience, () => onError(error, StackTrace.empty));
@@ -63,19 +72,23 @@ final class Listener<T> {
       onResume: _handled,
       onCancel: () {
         _controller = null;
-        if (!_isAwaiting) _release();
+        if (!_isAwaiting && !_isCalling) _release();
+        onReady();
       },
     );
     return _controller!.stream;
   }
 
-  Future<void> _run(Object? Function() callback) async {
+  Future<void> _run(Object? Function() callback, {required bool isLoop}) async {
     try {
+      _isCalling = !isLoop;
       final result = callback();
-      if (result is! Future<Object?> || !awaitsCallbacks) return;
+      _isCalling = false;
+      if (result is! Future<Object?>) return;
       _isAwaiting = true;
       await result;
     } on Object catch (error, stackTrace) {
+      _isCalling = false;
       onFailure(error);
       onError(error, stackTrace);
     }
@@ -110,7 +123,13 @@ final class _WatchedStream<T> extends Stream<T> {
     bool? cancelOnError,
   }) => _source().listen(
     // An async callback returns a future, although its type hides that.
-    (value) => unawaited(_listener._run(() => onData?.call(value) as Object?)),
+    (value) => unawaited(
+      _listener._run(
+        () => onData?.call(value) as Object?,
+        // `await for` sets this, and cancels alike at `break` and at an exception.
+        isLoop: cancelOnError ?? false,
+      ),
+    ),
     onError: onError,
     onDone: onDone,
     cancelOnError: cancelOnError,

@@ -7,14 +7,12 @@ import 'patience.dart';
 final class Loader {
   Loader(
     this._onLoad, {
-    required this.repeatsSlowCalls,
     required this.mayLoad,
     required this.onChange,
     required this.onError,
   });
 
   FutureOr<void> Function()? _onLoad;
-  final bool repeatsSlowCalls;
 
   /// Returns false while a call would carry the credentials of another user.
   final bool Function() mayLoad;
@@ -109,7 +107,6 @@ final class Loader {
     error = timeout;
     onChange();
     onError(timeout, StackTrace.empty);
-    if (!repeatsSlowCalls) return;
     _patience.timedOut();
     _retry();
   }

@@ -100,9 +100,11 @@ final class Outbox {
     failAll(error);
   }
 
+  /// Empties the queue, and leaves the results of its messages to the caller.
+  List<QueuedMessage> takeAll() => [..._queue]..forEach(_remove);
+
   void failAll(SendException error) {
-    final messages = [..._queue]..forEach(_remove);
-    for (final message in messages) {
+    for (final message in takeAll()) {
       message.completeError(error);
       _passed(message);
     }

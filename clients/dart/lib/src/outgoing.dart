@@ -110,8 +110,7 @@ final class QueuedMessage implements Outgoing {
 
   void completeError(SendException error) {
     _result.completeError(error);
-    // After a close, the last write decides whether the message is stored.
-    if (error is! ClientClosedException) settleStored(error);
+    settleStored(error);
   }
 
   /// Completes [stored]. Only the first call counts.

@@ -31,8 +31,11 @@ abstract interface class SkeinChannel {
   ///
   /// If a loop ends in the middle of a message, as with an exception or `break`,
   /// the next listener gets that message again. If the callback of `listen`
-  /// throws, `onError` receives that, and the cursor waits for `onLoad`. With
-  /// `sharedChannels`, the channel also waits for the callback's future.
+  /// throws, `onError` receives that, and the cursor waits for `onLoad`. The
+  /// channel also waits for the callback's future.
+  ///
+  /// A listener that calls [leave] or closes the client has handled its message
+  /// when it returns. The stream then ends, so a loop needs no `break`.
   Stream<Message> get messages;
 
   /// The position in the topic's history up to which the app has everything.
@@ -71,14 +74,12 @@ abstract interface class SkeinChannel {
   /// next one replaces, such as positions. A rejection goes to `onError`.
   bool push(String event, Map<String, Object?> payload);
 
-  /// Leaves the topic. Unsent messages fail, and are removed from the store.
-  ///
-  /// With `sharedChannels`, it closes only this object, and unsent messages
-  /// continue. The client leaves the topic when nothing needs it any more.
+  /// Closes this object. The client still sends the unsent messages, and leaves
+  /// the topic when nothing needs it any more.
   void leave();
 }
 
-/// The way to give up the unsent messages of a shared channel.
+/// The way to give up the unsent messages of a topic.
 // It is no member, so that classes which implement the interface stay complete.
 extension Discarding on SkeinChannel {
   /// Fails all unsent messages of the topic, also stored ones, and leaves.
@@ -128,7 +129,7 @@ final class Screen implements SkeinChannel {
   }) : _unannounced = [..._channel.outbox.messages] {
     inbox = Inbox(
       topic,
-      isShared: _client.sharedChannels,
+      isStopped: () => _hasLeft || _client.isClosed,
       onLoad: onLoad,
       mayLoad: () => !_client.connection.isForeign,
       mayDeliver: () => _channel.mayDeliver,
@@ -150,6 +151,7 @@ final class Screen implements SkeinChannel {
   final _loadChanges = StreamController<bool>.broadcast();
   List<QueuedMessage> _unannounced;
   ChannelState _state = const ChannelWaiting();
+  bool _hasLeft = false;
 
   @override
   String get topic => _channel.topic;
@@ -206,10 +208,8 @@ final class Screen implements SkeinChannel {
 
   @override
   void leave() {
-    if (_state is ChannelClosed) return;
-    if (!_client.sharedChannels) return _channel.leave();
-    inbox.clear();
-    enter(const ChannelClosed());
+    _hasLeft = true;
+    if (_state is ChannelClosed) return inbox.wake();
     _channel.remove(this);
   }
 

@@ -67,6 +67,8 @@ final class JsonStore {
 
   bool get isShared => _store is SharedStore;
 
+  bool isSame(JsonStore other) => _store != null && _store == other._store;
+
   /// Returns the keys of a [SharedStore] that begin with [start].
   ///
   /// Throws a [StoreException] after an error of the store.
@@ -85,8 +87,11 @@ final class JsonStore {
 
   /// Returns `null` if the value is missing or damaged, and a [StoreException]
   /// after an error of the store, which may still have a value.
-  Future<Object?> read(String key) async {
+  ///
+  /// [onTurn] is called when all earlier clients have closed, before the read.
+  Future<Object?> read(String key, {void Function()? onTurn}) async {
     await _awaitEarlierClients(key);
+    onTurn?.call();
     await _writing[key];
     String? text;
     try {
@@ -107,6 +112,13 @@ final class JsonStore {
   /// Writes [value] soon, unless a later one replaces it.
   void write(String key, Object? value) {
     if (isOpen) unawaited(schedule(key, () => put(key, value)));
+  }
+
+  /// Writes [value], also after [close], and completes when that has ended.
+  Future<void> writeLate(String key, Object? value) async {
+    if (isOpen) return schedule(key, () => put(key, value));
+    await _writing[key];
+    await put(key, value);
   }
 
   /// Writes at once, and returns the error. Call it only from [schedule].
@@ -172,7 +184,7 @@ final class JsonStore {
 
   Future<void> _awaitEarlierClients(String key) async {
     for (final other in [..._closing.takeWhile((other) => other != this)]) {
-      if (_store == null || other._store != _store) continue;
+      if (!isSame(other)) continue;
       await other._closed.future;
       await other._writing[key]; // A write that hangs outlives its client.
     }

@@ -54,7 +54,7 @@ internal class Archive(
     /** Returns the messages of earlier runs. After a [StoreException] the entries may be intact, so do not use the archive then. */
     suspend fun read(): List<Unsent> {
         readPage(0) // This also waits for earlier writers of the topic.
-        storedRange = storage.read(rangeKey, missing = IntRange.EMPTY, ::decodeRange).getOrThrow()
+        storedRange = storage.read(rangeKey, missing = IntRange.EMPTY, decode = ::decodeRange).getOrThrow()
         for (number in storedRange) readPage(number)
         storage.awaitLastUser()
         index?.read()
@@ -67,6 +67,9 @@ internal class Archive(
         }
         return own.map { it.first }
     }
+
+    /** Returns whether a write of [entry] has succeeded. */
+    fun has(entry: Unsent) = pages[entry.page]?.stored?.containsKey(entry) == true
 
     fun add(entry: Unsent) {
         val last = pages.lastEntry()?.value

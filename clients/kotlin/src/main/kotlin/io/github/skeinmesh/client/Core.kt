@@ -10,11 +10,9 @@ import kotlinx.coroutines.job
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.plus
 import kotlinx.coroutines.withContext
-import java.util.concurrent.ConcurrentHashMap
-import java.util.concurrent.ConcurrentMap
 
 /** What the channels of a client share: the open connection, the user, and the store. */
-internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, expectedUser: String?) {
+internal class Core(val host: Host, store: Store?, expectedUser: String?) {
     val storage = store?.let { Storage(host, it) }
     val users = Users(storage, expectedUser)
     val index = storage?.takeIf { expectedUser != null }?.let { Index(host, it, "${users.prefix}topics") }
@@ -24,9 +22,6 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
 
     /** Another user was refused, and no connection has opened since. An outage or a disconnect does not change the cookie. */
     val isForeign = MutableStateFlow(false)
-
-    /** Without shared channels, other threads use this, so that a second join of a topic can fail at once. */
-    val topics: ConcurrentMap<String, Screen> = ConcurrentHashMap()
 
     private val channels = LinkedHashMap<String, Subscription>()
 
@@ -102,11 +97,7 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
     }
 
     /** Returns whether the app may see a message of [author]. */
-    fun mayShow(author: Login): Boolean {
-        // An app can read a store without connecting, but only one on which nobody has logged in.
-        val isUnclaimed = storage != null && storage.lastUser == null && state.value == ConnectionState.Closed
-        return !users.hasEnded && (users.seemsSame(author) || (isUnclaimed && !sharesChannels))
-    }
+    fun mayShow(author: Login): Boolean = !users.hasEnded && users.seemsSame(author)
 
     /** Sends what may be sent. A message that may be too large travels alone, so that the next close can only be its own. */
     fun flush() {
@@ -137,8 +128,10 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
     private suspend fun finish() {
         shutDown()
         starts.coroutineContext.job.children.forEach { it.join() }
+        val outboxes = channels.values.map { it.outbox }
         eachChannel { it.abandon() }
         storage?.close()
+        outboxes.forEach { it.endAbandoned() }
         finished.complete()
     }
 }

@@ -1,5 +1,7 @@
 package io.github.skeinmesh.client
 
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.withTimeoutOrNull
 import kotlinx.serialization.json.JsonArray
 import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonObject
@@ -33,12 +35,13 @@ internal class Cursor(private val core: Core, private val topic: String, private
     private var connections = emptyList<String>()
     private var position: String? = null // of the latest message
     private var storable: String? = null // The app has everything up to this position.
+    private var overtaken: Handover? = null // The channel has begun behind messages that a collector was still handling.
     var isRestored = false
         private set
 
     suspend fun restore() {
         if (first?.storeCursor != false) {
-            stored = read(key)
+            stored = readOwn()
             written = stored.takeIf { it != emptyObject }
             if (stored == emptyObject && core.users.expected != null) {
                 stored = read("${SHARED_PREFIX}cursor:$topic")?.takeIf { core.users.inherits(Author(it)) } ?: emptyObject
@@ -109,23 +112,78 @@ internal class Cursor(private val core: Core, private val topic: String, private
 
     /** Stores the position of the slowest screen. If none receives, the position stays, but the connections that send still count. */
     fun save() {
-        val author = login?.let(core.users::authorOf)
-        if (storage == null || author == null) return
+        val author = storingAuthor() ?: return
         val storing = screens.filter { it.storeCursor }
         when {
             storing.all { it.onlySends } -> if (storable == null) return
             storing.none { it.isLoading } -> storable = storing.map { it.inbox.handledUpTo(position) }.minBy(::progress)
         }
-        val entry = buildJsonObject {
-            put(author)
-            put("cursor", storable)
-            put("connections", connections.toJson())
-        }.takeIf { storable != null || connections.isNotEmpty() } // A topic without a history leaves no trace.
+        val entry = entryOf(author, storable)
         if (entry != written) storage?.write(key, entry)
         written = entry
     }
 
-    private suspend fun read(key: String) = storage?.read(key, missing = emptyObject) { it.jsonObject }?.getOrNull()
+    /** Precedes the close of all screens that store the cursor. The messages that their collectors still handle count too. */
+    fun handOver() {
+        val storage = storage ?: return
+        val author = storingAuthor() ?: return
+        val storing = screens.filter { it.storeCursor }
+        val busy = storing.map { it.inbox }.filter { it.isBusy }.toMutableSet()
+        if (busy.isEmpty() || storing.any { it.isLoading }) return
+
+        val latest = position
+        val owner = login
+        val known = connections
+        val expected = storing.map { it.inbox.expectedUpTo(latest) }.minBy(::progress)
+        val handover = Handover(storage.store, key, entryOf(author, expected))
+
+        suspend fun end() {
+            val reached = storing.map { it.inbox.handledUpTo(latest) }.minBy(::progress)
+            val entry = entryOf(author, reached, known)
+            storage.writeLate(key, entry)
+            handover.end(entry)
+            written = entry
+            if (login === owner) storable = reached
+        }
+        for (inbox in busy) {
+            inbox.afterCollector = {
+                busy -= inbox
+                if (busy.isEmpty()) end()
+            }
+        }
+    }
+
+    /** Returns null unless the channel may write its cursor now. */
+    private fun storingAuthor(): Author? {
+        val store = storage?.store ?: return null
+        val mustStay = Handover.find(store, key) != null || overtaken?.hasFailed == true
+        return login?.takeUnless { mustStay }?.let(core.users::authorOf)
+    }
+
+    private fun entryOf(author: Author, cursor: String?, known: List<String> = connections) = buildJsonObject {
+        put(author)
+        put("cursor", cursor)
+        put("connections", known.toJson())
+    }.takeIf { cursor != null || known.isNotEmpty() } // A topic without a history leaves no trace.
+
+    /** Waits for the collectors of closed screens, but only for a while, because they may be waiting for this channel. */
+    private suspend fun readOwn(): JsonElement? {
+        val store = storage?.store ?: return null
+        var running: Handover? = null
+        val found = read(key) { running = Handover.find(store, key) } ?: return null
+        val handover = running ?: return found
+        if (withTimeoutOrNull(timeout) { handover.ended.await() } == null) {
+            overtaken = handover
+            core.host.scope.launch {
+                handover.ended.await()
+                save()
+            }
+        }
+        return handover.entry ?: emptyObject
+    }
+
+    private suspend fun read(key: String, onTurn: () -> Unit = {}) =
+        storage?.read(key, missing = emptyObject, onTurn) { it.jsonObject }?.getOrNull()
 
     // A position of an earlier history comes before all of the current one.
     private fun progress(of: String?): Long = Position.parse(of)?.takeIf { it.history == Position.parse(position)?.history }?.offset ?: -1

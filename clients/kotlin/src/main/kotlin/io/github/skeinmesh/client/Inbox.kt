@@ -2,6 +2,7 @@ package io.github.skeinmesh.client
 
 import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.Job
+import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.channels.Channel
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.flow.Flow
@@ -24,10 +25,13 @@ private const val MAX_WAITING_SIZE = 4 shl 20
  *
  * A full inbox cannot stop reading, because the other channels share the connection. It refuses all further messages instead, and
  * calls [onRoom] when it is empty again, with the position before the first refused message.
+ *
+ * Once [isStopped], which any thread may call, the collector only finishes the message that it has.
  */
 internal class Inbox(
     private val core: Core,
     private val topic: String,
+    private val isStopped: () -> Boolean,
     private val onProgress: () -> Unit,
     private val onRoom: (position: String?) -> Unit,
 ) {
@@ -49,6 +53,14 @@ internal class Inbox(
 
     var hasHadCollector = false
         private set
+
+    /** This follows the end of the current collector, whose flow waits for it. */
+    var afterCollector: (suspend () -> Unit)? = null
+
+    private var hasCollector = false // Unlike collecting, it changes only on the dispatcher of the client.
+
+    /** A collector has a message, or is about to get one. */
+    val isBusy get() = hasCollector && items.any { !it.isDone }
 
     /** While this is set, the collector receives nothing. */
     var isHeld = false
@@ -77,6 +89,13 @@ internal class Inbox(
         return oldest.after
     }
 
+    /** Returns what [handledUpTo] will be after the close, if the collector succeeds. */
+    fun expectedUpTo(latest: String?): String? {
+        if (!isBusy) return handledUpTo(latest)
+        val withheld = items.filterNot { it.isDone }.getOrNull(1)?.takeIf { isStopped() } ?: firstRefused ?: return latest
+        return withheld.after
+    }
+
     fun wake() {
         changed.trySend(Unit)
     }
@@ -101,12 +120,20 @@ internal class Inbox(
                 while (true) deliver(withContext(host.dispatcher) { next() } ?: break)
             } finally {
                 collecting = null
+                withContext(NonCancellable + host.dispatcher) { collectorEnded() }
             }
         }
     }
 
+    private suspend fun collectorEnded() {
+        val action = afterCollector
+        hasCollector = false
+        afterCollector = null
+        action?.invoke()
+    }
+
     private suspend fun FlowCollector<Message>.deliver(item: Item) {
-        if (item.isDone) return
+        if (item.isDone || isStopped()) return
         val alarm = host.after(timeout) { host.report(SlowCollectorException(topic)) }
         try {
             emit(item.message)
@@ -128,6 +155,8 @@ internal class Inbox(
     }
 
     private suspend fun next(): Item? {
+        hasCollector = true
+        if (isStopped()) return null
         if (!hasHadCollector) {
             hasHadCollector = true
             onProgress()

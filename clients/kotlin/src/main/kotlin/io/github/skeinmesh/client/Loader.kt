@@ -1,7 +1,6 @@
 package io.github.skeinmesh.client
 
 import kotlinx.coroutines.Job
-import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.launch
@@ -31,7 +30,7 @@ internal class Loader(
     /** Replaces a load that is under way. Messages flow during the [pause]. */
     fun start(pause: Duration = Duration.ZERO) {
         stop()
-        inbox.isHeld = core.sharesChannels && pause == Duration.ZERO
+        inbox.isHeld = pause == Duration.ZERO
         onChange()
         job = host.scope.launch {
             delay(pause)
@@ -54,7 +53,7 @@ internal class Loader(
         val patience = Patience()
         while (true) {
             core.isForeign.first { !it } // The call would carry the credentials of that user.
-            val result = if (core.sharesChannels) callAlone(patience.limit) else callBesideMessages()
+            val result = callAlone(patience.limit)
             if (result?.isSuccess == true) return
             fail(result?.exceptionOrNull() ?: silence(patience.limit))
             if (result == null) patience.timedOut()
@@ -75,14 +74,6 @@ internal class Loader(
         val result = withTimeoutOrNull(limit) { call() }
         inbox.isHeld = false
         return result
-    }
-
-    private suspend fun callBesideMessages(): Result<Unit> = coroutineScope {
-        val alarm = launch {
-            delay(timeout)
-            fail(silence())
-        }
-        call().also { alarm.cancel() }
     }
 
     private suspend fun call(): Result<Unit> = attempt {

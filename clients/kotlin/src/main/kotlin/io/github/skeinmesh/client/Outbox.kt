@@ -37,6 +37,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     private var postponed: Unsent? = null // Its failure has begun the pause.
     private var archives = emptyList<Archive>() // while the queue is the truth about the store; new messages go to the last
     private var discardsStored = false
+    private var isAbandoned = false // The client is closed, and its last writes decide about the messages.
     private var readError: Throwable? = null
 
     private val canSend get() = channel.isJoined && pause == null
@@ -134,12 +135,17 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
         }
     }
 
-    /** Ends the messages for this client. Those in the store are not lost, so only a caller that waits needs to know. */
+    /** Leaves the messages to the store, if there is one. They get their results in [endAbandoned]. */
     fun abandon() {
-        if (archives.isEmpty()) return
-        archives.forEach { it.close() }
+        isAbandoned = archives.isNotEmpty()
+    }
+
+    /** Follows the last writes. Messages in the store are not lost, so only a caller that waits needs to know of them. */
+    fun endAbandoned() {
+        val kept = queue.filter { entry -> archives.any { it.has(entry) } }
         archives = emptyList()
-        for (entry in queue) entry.message.result.completeExceptionally(SendException(entry.message.event, SendException.CLIENT_CLOSED))
+        for (entry in kept) entry.message.result.completeExceptionally(SendException(entry.message.event, SendException.CLIENT_CLOSED))
+        discard()
     }
 
     /** Fails all messages, and removes those too that the store has not returned yet. */
@@ -149,7 +155,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     }
 
     fun close() {
-        discard()
+        if (!isAbandoned) discard()
         archives.forEach { it.close() }
     }
 

@@ -35,11 +35,7 @@ public class Outgoing internal constructor(topic: String, public val event: Stri
     internal val awaitsStore get() = !safe.isCompleted
 
     init {
-        result.invokeOnCompletion { error ->
-            // After a close, the last write decides. A reply can have any reason, but it also has a response.
-            val isLeftInStore = error is SendException && error.reason == SendException.CLIENT_CLOSED && error.response == null
-            if (!isLeftInStore) settleStored(error)
-        }
+        result.invokeOnCompletion(::settleStored)
     }
 
     /**

@@ -17,7 +17,7 @@ internal class Screen(
     val presence = MutableStateFlow<PresenceList>(emptyMap())
     val loaded = MutableStateFlow(false)
     val loadError = MutableStateFlow<LoadException?>(null)
-    val inbox: Inbox = Inbox(core, topic, onProgress = ::saveCursor, onRoom = ::catchUp)
+    val inbox: Inbox = Inbox(core, topic, isStopped = { hasLeft || core.host.isEnding }, onProgress = ::saveCursor, onRoom = ::catchUp)
     private val loader: Loader? = onLoad?.let { Loader(core, topic, inbox, it, onChange = ::loadChanged) }
     private var unannounced = emptyList<Unsent>()
     private var hasDropped = false // what belonged to an earlier user, since the last join
@@ -35,7 +35,7 @@ internal class Screen(
     val isLoading get() = loader?.isDue == true
 
     /** Such a screen must leave a gap, or the first load, to the next one. */
-    val onlySends get() = core.sharesChannels && loader == null && !inbox.hasHadCollector
+    val onlySends get() = loader == null && !inbox.hasHadCollector
 
     /** The edge can ask for a [pause] before the load. A screen that has nothing to show meanwhile does not wait. */
     fun joined(isGap: Boolean, hasPosition: Boolean, pause: Duration = Duration.ZERO) {
@@ -73,9 +73,7 @@ internal class Screen(
     }
 
     fun close(reason: String?) {
-        core.topics.remove(topic, this)
         channel = null
-        if (hasLeft && core.sharesChannels) inbox.clear()
         loader?.stop()
         inbox.close()
         state.value = ChannelState.Closed(reason)

@@ -51,7 +51,7 @@ public class SkeinChannel internal constructor(private val core: Core, private v
     public val loadError: StateFlow<LoadException?> = screen.loadError.asStateFlow()
 
     /**
-     * The messages of the topic, once and in order. The flow completes after the last message of a closed channel.
+     * The messages of the topic, once and in order. If the server closes the channel, the flow completes after its last message.
      *
      * It has one collector at a time, and throws [IllegalStateException] for a second one. Messages wait for a collector that is slow or
      * absent. Above 4 MiB or 10,000 messages (1,000 without a collector), the channel fetches the rest from the history later,
@@ -59,6 +59,7 @@ public class SkeinChannel internal constructor(private val core: Core, private v
      *
      * A message is handled when the collector returns from it, and only then does the stored cursor pass it. If the collector throws or is
      * cancelled before that, the next one receives the message again. So save messages in the collector, with no buffer before it.
+     * That also holds if the collector calls [leave] or closes the client, after which it receives no further message.
      */
     public val messages: Flow<Message> = screen.inbox.messages
 
@@ -94,17 +95,13 @@ public class SkeinChannel internal constructor(private val core: Core, private v
         return true
     }
 
-    /** Closes this channel. With `sharedChannels` the client still sends the unsent messages, and otherwise it discards them. */
-    public fun leave(): Unit = leave(discard = !core.sharesChannels)
-
     /**
-     * Closes this channel. The client leaves the topic when it has neither an open channel nor an unsent message for it.
+     * Closes this channel. The client still sends the unsent messages, and leaves the topic when it has neither those nor an open channel.
      *
      * @param discard fails all unsent messages of the topic with `channel closed`, and removes them from the store.
      */
-    public fun leave(discard: Boolean) {
+    public fun leave(discard: Boolean = false) {
         screen.hasLeft = true
-        core.topics.remove(topic, screen)
         core.host.post { screen.channel?.leave(screen, discard) }
     }
 

@@ -36,12 +36,10 @@ public enum class ConnectionState {
  * @param url the mount, such as `wss://example.com/socket`.
  * @param scope is the parent of the client's coroutines, and cancelling it has the effect of [close]. All callbacks run on its dispatcher.
  * @param getToken returns a new token from your backend. If it throws or takes more than 10 s, the client calls it again later.
- * @param store lets unsent messages and cursors survive the end of the app. Only one open client may use it at a time.
+ * @param store lets unsent messages survive the end of the app, and cursors if you ask for that. Only one open client may use it at a time.
  * @param params are added to the URL, for the connect handler.
  * @param httpClient opens the WebSockets. Pass the [OkHttpClient] of your app to share its threads and its settings for TLS.
  * @param heartbeatInterval is the time between two heartbeats. A connection that stays silent for this long after one is replaced.
- * @param sharedChannels lets several screens join one topic, keeps unsent messages after [SkeinChannel.leave], and lets messages wait for
- * `onLoad`. Set it in new apps.
  * @param expectedUser is the user as the server names it. The client never sends, shows or deletes anything of another user, and sends its
  * stored messages without a [join]. Create a new client at each login.
  * @param onError receives the errors that no caller waits for. The client continues after each. By default, they are logged.
@@ -55,41 +53,15 @@ public class SkeinClient(
     params: Map<String, String> = emptyMap(),
     httpClient: WebSocket.Factory = defaultHttpClient(),
     heartbeatInterval: Duration = 30.seconds,
-    sharedChannels: Boolean = false,
-    expectedUser: String?,
+    expectedUser: String? = null,
     onError: (SkeinException) -> Unit = ::log,
 ) : Closeable {
-    /** Creates a client without `expectedUser`. */
-    public constructor(
-        url: String,
-        scope: CoroutineScope,
-        getToken: (suspend () -> String)? = null,
-        store: Store? = null,
-        params: Map<String, String> = emptyMap(),
-        httpClient: WebSocket.Factory = defaultHttpClient(),
-        heartbeatInterval: Duration = 30.seconds,
-        sharedChannels: Boolean,
-        onError: (SkeinException) -> Unit = ::log,
-    ) : this(url, scope, getToken, store, params, httpClient, heartbeatInterval, sharedChannels, null, onError)
-
-    /** Creates a client without `sharedChannels` and `expectedUser`. */
-    public constructor(
-        url: String,
-        scope: CoroutineScope,
-        getToken: (suspend () -> String)? = null,
-        store: Store? = null,
-        params: Map<String, String> = emptyMap(),
-        httpClient: WebSocket.Factory = defaultHttpClient(),
-        heartbeatInterval: Duration = 30.seconds,
-        onError: (SkeinException) -> Unit = ::log,
-    ) : this(url, scope, getToken, store, params, httpClient, heartbeatInterval, false, null, onError)
-
     init {
         requireAcceptable(JsonPrimitive(expectedUser), "expectedUser")
     }
 
     private val endpoint = Endpoint(url, params + listOfNotNull(expectedUser?.let { "_skein_user" to it }), httpClient, heartbeatInterval)
-    private val core = Core(Host(scope, onError), store, sharedChannels, expectedUser)
+    private val core = Core(Host(scope, onError), store, expectedUser)
     private val connector = Connector(core, endpoint, getToken)
 
     /** The state of the connection, for example for a sign that the app is offline. */
@@ -116,37 +88,33 @@ public class SkeinClient(
     public fun refreshToken(): Unit = core.host.post { connector.refreshToken() }
 
     /**
-     * Joins a topic, and stays joined until [SkeinChannel.leave]. It needs no connection yet.
+     * Joins a topic, and stays joined until [SkeinChannel.leave]. It needs no connection yet. Several screens can join one topic.
      *
      * @param params go to the join handler. Channels that share a topic use those of the first one.
-     * @param storeCursor lets the channel continue at the next start behind the last message, without a call of [onLoad].
-     * Set it to false if the app keeps the state of this topic only in memory. It has no effect without a store.
+     * @param storeCursor lets a later channel, also after a restart, continue behind the last handled message, without a call of [onLoad].
+     * Set it only if the app stores the state of this topic too. It has no effect without a store.
      * @param onRestore receives each message that an earlier run or channel has left unsent, once it is known to be the current user's.
      * @param onLoad loads the state of the topic from your backend. It runs after the first join, and whenever messages are missing.
-     * If it throws, the client calls it again later. It can bring the same data as a message, so merge both by their ids.
+     * Messages wait for it. If it throws, the client calls it again later. It can bring the same data as a message, so merge both by id.
      * Without it, `onError` receives a [GapException] whenever messages are missing.
-     * @throws IllegalStateException if the client already has a channel for [topic], unless it has `sharedChannels`.
      */
     public fun join(
         topic: String,
         params: JsonObject = emptyObject,
-        storeCursor: Boolean = true,
+        storeCursor: Boolean = false,
         onRestore: (Outgoing) -> Unit = {},
         onLoad: (suspend () -> Unit)? = null,
     ): SkeinChannel {
         require(topic.isNotEmpty() && topic != HEARTBEAT_TOPIC) { "\"$topic\" cannot be the name of a topic" }
         requireAcceptable(params, "the parameters of the join")
         val screen = Screen(core, topic, params, storeCursor, onRestore, onLoad)
-        check(core.sharesChannels || core.topics.putIfAbsent(topic, screen) == null) {
-            "$topic is already joined; use that channel, or leave it first, or create the client with sharedChannels = true"
-        }
         core.host.post { core.open(screen) }
         return SkeinChannel(core, screen)
     }
 
     /**
      * Ends the client for good. Unsent messages that stay in the store fail with `client closed`, and the next client sends them.
-     * You can create that client at once, because it waits for the last writes.
+     * The others fail with `channel closed`. You can create the next client at once, because it waits for the last writes.
      */
     override fun close() {
         core.host.isClosing = true

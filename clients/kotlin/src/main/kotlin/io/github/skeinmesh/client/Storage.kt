@@ -24,7 +24,7 @@ private const val USER_KEY = "skein:user"
 private val storages = CopyOnWriteArrayList<Storage>()
 
 /** Keeps JSON in the app's store. The writes to a key that wait become one, and a call that hangs delays no other key. */
-internal class Storage(private val host: Host, private val store: Store) {
+internal class Storage(private val host: Host, val store: Store) {
     private class Write(val onAbort: (StoreException) -> Unit, val action: suspend () -> Unit)
 
     // The calls are no children of the client. Writes must outlive it, and a call that ignores its cancellation must not keep it alive.
@@ -55,10 +55,15 @@ internal class Storage(private val host: Host, private val store: Store) {
         lastUser = user
     }
 
-    /** Returns [missing] for a missing or damaged entry. After a failure of the store, the entry may be intact, so do not write it. */
-    suspend fun <T : Any> read(key: String, missing: T, decode: (JsonElement) -> T): Result<T> {
+    /**
+     * Returns [missing] for a missing or damaged entry. After a failure of the store, the entry may be intact, so do not write it.
+     *
+     * [onTurn] is called when all earlier clients have closed, before the store is read.
+     */
+    suspend fun <T : Any> read(key: String, missing: T, onTurn: () -> Unit = {}, decode: (JsonElement) -> T): Result<T> {
         val call = calls.async {
             awaitEarlierClients(key)
+            onTurn()
             writers[key]?.join()
             val text = callStore { read(key) }.getOrElse { return@async Result.failure<T>(report(key, it)) }
             Result.success(guarded(key) { text?.let(Json::parseToJsonElement)?.let(decode) } ?: missing)
@@ -70,6 +75,20 @@ internal class Storage(private val host: Host, private val store: Store) {
     }
 
     fun write(key: String, value: JsonElement?) = schedule(key, onAbort = {}) { put(key, value)?.let(host::report) }
+
+    /** Writes [value], also after the end of the client, and waits for that as long as [close] would. */
+    suspend fun writeLate(key: String, value: JsonElement?) {
+        val isInTime = withTimeoutOrNull(timeout) {
+            if (host.isEnding) {
+                writers[key]?.join()
+                put(key, value)?.let(host::report)
+            } else {
+                write(key, value).join()
+            }
+            true
+        }
+        if (isInTime == null) reportSilence(key)
+    }
 
     /** Runs [action] when [key] is free, instead of an action that still waits. [onAbort] is called if the client ends first. */
     fun schedule(key: String, onAbort: (StoreException) -> Unit, action: suspend () -> Unit): Job {

@@ -53,6 +53,8 @@ internal class Subscription(private val core: Core, val topic: String) {
 
     fun leave(screen: Screen, discard: Boolean) {
         cursor.save()
+        val isLastToStore = screens.singleOrNull { it.storeCursor } === screen
+        if (isLastToStore) cursor.handOver()
         screens -= screen
         screen.close(null)
         cursor.save() // The remaining screens may be further.
@@ -233,6 +235,7 @@ internal class Subscription(private val core: Core, val topic: String) {
         retryTime?.cancel()
         renewal.stop()
         cursor.save()
+        cursor.handOver()
         screens.forEach { it.close(reason) }
         screens.clear()
         enter(ChannelState.Closed(reason))

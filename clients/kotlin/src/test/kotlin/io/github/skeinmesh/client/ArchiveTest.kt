@@ -39,7 +39,7 @@ class ArchiveTest {
     fun `filling and draining a queue writes a small multiple of its size`() {
         var written = 0
         scene(watched { written += it.length }) {
-            val room = room()
+            val room = room().also(::collect)
             repeat(1000) { step { room.enqueue("message", text(200)) } }
             val size = store.values.values.sumOf { it.length }
             repeat(1000) { reply(socket.all("message")[it]) }
@@ -111,7 +111,7 @@ class ArchiveTest {
             accept()
             repeat(40) { reply(socket.all("message")[it]) }
             assertEquals((1..40).map { "line $it \"ö\" 😀" }, socket.all("message").map { it.payload["text"].text })
-            step { client.join("room:lobby") }
+            step { client.join("room:lobby", storeCursor = true) }
             assertEquals(3L, Position.parse(join.payload["_skein"]["since"].text)?.offset)
             assertEquals(emptyList(), errors)
         }
@@ -132,7 +132,7 @@ class ArchiveTest {
         val atOnce = releasedStore(release, directory)
         scene(atOnce, expectedUser) { step { client.join("room:lobby").enqueue("message", text(1)) } }
         scene(atOnce, expectedUser) {
-            client.join("room:lobby")
+            client.join("room:lobby", storeCursor = true)
             connect(known = "ada")
             assertEquals(3L, Position.parse(join.payload["_skein"]["since"].text)?.offset)
             accept()

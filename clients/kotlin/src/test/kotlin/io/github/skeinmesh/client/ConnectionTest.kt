@@ -137,9 +137,8 @@ class ConnectionTest {
     }
 
     @Test
-    fun `a topic has one channel, and can be joined again directly after a leave`() = scene {
+    fun `a topic can be joined again directly after a leave`() = scene {
         val first = room()
-        assertFailsWith<IllegalStateException> { client.join("room") }
         first.leave()
         val second = step { client.join("room") }
         receive(Frame(socket.all("phx_leave").single().joinRef, null, "room", "phx_close"))

@@ -111,7 +111,7 @@ class ExpectedUserTest {
             accept()
             assertEquals(listOf("by-label", "by-former-name", "by-edge"), sentKeys)
             assertIs<StoreException>(errors.single())
-            step { room.leave() }
+            step { room.leave(discard = true) }
         }
         val remaining = parseOrNull(store.values.getValue("skein:unsent:room")) as List<*>
         assertEquals(2, remaining.size)
@@ -141,7 +141,7 @@ class ExpectedUserTest {
 
     @Test
     fun `a connection that does not name its user is refused`() = scene(expectedUser = "ada") {
-        client.join("room")
+        client.join("room", storeCursor = true)
         step { client.connect() }
         upgrade()
         val unnamed = socket
@@ -152,7 +152,7 @@ class ExpectedUserTest {
 
     @Test
     fun `a topic without a history leaves no trace`() = scene(store, "ada") {
-        collect(client.join("room"))
+        collect(client.join("room", storeCursor = true))
         step { client.connect() }
         repeat(2) {
             open(known = "ada")

@@ -114,7 +114,6 @@ internal class MemoryStore : Store {
 /** A client in virtual time. Each step runs until nothing more happens without a pause. */
 internal class Scene(
     store: Store? = null,
-    sharedChannels: Boolean = false,
     private val expectedUser: String? = null,
     hasTokens: Boolean = true,
     heartbeat: Duration = 60.minutes,
@@ -136,7 +135,6 @@ internal class Scene(
         store = store,
         httpClient = { request, listener -> FakeSocket(request, listener).also(sockets::add) },
         heartbeatInterval = heartbeat,
-        sharedChannels = sharedChannels,
         expectedUser = expectedUser,
         onError = { errors += it },
     )
@@ -178,7 +176,7 @@ internal class Scene(
 
     /** Connects, and joins the topic `room`. */
     fun room(onLoad: (suspend () -> Unit)? = null): SkeinChannel {
-        val room = client.join("room", onLoad = onLoad)
+        val room = client.join("room", storeCursor = true, onLoad = onLoad)
         connect()
         accept()
         return room

@@ -16,10 +16,8 @@ import kotlin.time.Duration.Companion.seconds
 class ScreensTest {
     private val store = MemoryStore()
 
-    private fun shared(test: Scene.() -> Unit) = Scene(store, sharedChannels = true).test()
-
     @Test
-    fun `two screens share a join, each loads once, and the last one leaves`() = shared {
+    fun `two screens share a join, each loads once, and the last one leaves`() = scene(store) {
         val loads = mutableListOf<String>()
         val list = room { loads += "list" }
         val badge = step { client.join("room") { loads += "badge" } }
@@ -35,7 +33,7 @@ class ScreensTest {
     }
 
     @Test
-    fun `a message outlives its screens, and the topic is left after its reply`() = shared {
+    fun `a message outlives its screens, and the topic is left after its reply`() = scene(store) {
         val restored = mutableListOf<String>()
         step { client.join("room").apply { enqueue("message", emptyObject, key = "typed") }.leave() }
         step { client.join("room", onRestore = { restored += it.key }) }.leave()
@@ -48,25 +46,25 @@ class ScreensTest {
     }
 
     @Test
-    fun `the next screen continues behind the last one, and names the connection that has sent in between`() = shared {
+    fun `the next screen continues behind the last one, and names the connection that has sent in between`() = scene(store) {
         room().also(::collect).apply { enqueue("message", emptyObject) }.leave()
         client.disconnect()
         connect()
         reply(join, response = """{"_skein": {"cursor": "s:h:0", "recovered": true, "connection": "d"}}""")
         broadcast(1)
-        step { client.join("room") }
+        step { client.join("room", storeCursor = true) }
         assertEquals(json("""{"since": "s:h:0", "connections": ["d", "c"]}"""), join.payload["_skein"])
     }
 
     @Test
-    fun `a screen that only sends leaves the first load, messages and gaps to the next one`() = shared {
+    fun `a screen that only sends leaves the first load, messages and gaps to the next one`() = scene(store) {
         connect()
         for ((position, since) in listOf("s:h:0" to null, "s:h:0" to "s:h:0", "s:h:5" to "s:h:0")) {
-            val sender = step { client.join("room") }
+            val sender = step { client.join("room", storeCursor = true) }
             accept(position, recovered = position == since)
             broadcast(1)
             step { sender.leave() }
-            val reader = step { client.join("room") }
+            val reader = step { client.join("room", storeCursor = true) }
             assertEquals(since, join.payload["_skein"]["since"].text)
             accept()
             collect(reader)
@@ -76,15 +74,15 @@ class ScreensTest {
 
     @Test
     fun `a discard also removes the messages that the store has not returned yet`() {
-        shared { step { client.join("room").enqueue("message", emptyObject) } }
-        shared { step { client.join("room").leave(discard = true) } }
+        scene(store) { step { client.join("room").enqueue("message", emptyObject) } }
+        scene(store) { step { client.join("room").leave(discard = true) } }
         assertEquals(emptyMap(), store.values)
     }
 
     @Test
-    fun `a screen that falls behind holds the stored cursor, and has a gap alone`() = shared {
+    fun `a screen that falls behind holds the stored cursor, and has a gap alone`() = scene(store) {
         val fast = collect(room())
-        val slow = step { client.join("room") }
+        val slow = step { client.join("room", storeCursor = true) }
         (1..1500).forEach(::broadcast)
         assertTrue(store.has("s:h:0"))
         val late = collect(slow)
@@ -95,7 +93,7 @@ class ScreensTest {
     }
 
     @Test
-    fun `messages wait for a load, but not for one that hangs, and a slow load succeeds`() = shared {
+    fun `messages wait for a load, but not for one that hangs, and a slow load succeeds`() = scene(store) {
         val numbers = collect(room { delay(15.seconds) })
         broadcast(1)
         assertEquals(emptyList(), numbers)
@@ -110,7 +108,7 @@ class ScreensTest {
     }
 
     @Test
-    fun `a load that ignores its cancellation does not have the last word`() = shared {
+    fun `a load that ignores its cancellation does not have the last word`() = scene(store) {
         var calls = 0
         var shown = 0
         room {

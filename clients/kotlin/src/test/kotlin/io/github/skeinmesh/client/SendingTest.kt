@@ -80,12 +80,12 @@ class SendingTest {
     }
 
     @Test
-    fun `a leave removes the messages from the store, also for a join that follows at once`() {
+    fun `a discard removes the messages from the store, also for a join that follows at once`() {
         val store = MemoryStore()
         scene(store) {
             val room = client.join("room")
             val message = step { room.enqueue("message", hello) }
-            room.leave()
+            room.leave(discard = true)
             room()
             assertEquals(SendException.CHANNEL_CLOSED, failureOf(message))
             assertEquals(emptyList(), socket.all("message"))

@@ -53,12 +53,12 @@ class StatusTest {
     }
 
     @Test
-    fun `a slow load is an error until it returns, also if it is not repeated`() = scene {
+    fun `a slow load is an error until its repetition has returned`() = scene {
         val room = room { delay(15.seconds) }
         assertEquals(false to null, room.loaded.value to room.loadError.value)
         time.pass(10.seconds)
         assertIs<TimeoutException>(room.loadError.value?.cause)
-        time.pass(5.seconds)
+        time.pass(17.seconds)
         assertEquals(true to null, room.loaded.value to room.loadError.value)
     }
 

@@ -46,7 +46,7 @@ class StorageTest {
         store.values["skein:cursor:room"] = """{"user": "ada", "cursor": "s:h:7"}"""
         val before = store.values.toMap()
         store.beforeRead = { hang() }
-        client.join("room").enqueue("message", hello, key = "new")
+        client.join("room", storeCursor = true).enqueue("message", hello, key = "new")
         connect()
         time.pass(10.seconds)
         accept()
@@ -82,7 +82,7 @@ class StorageTest {
         client.close()
         time.pass(10.seconds)
         assertEquals(0, scope.coroutineContext.job.children.count())
-        assertIs<StoreException>(errors.single())
+        assertEquals(listOf(StoreException::class, SendException::class), errors.map { it::class })
     }
 
     @Test
@@ -145,6 +145,7 @@ class StorageTest {
     fun `onRestore gets the other messages after it has failed`() = scene(store) {
         store.values["skein:unsent:room"] = "[${stored("first")}, ${stored("second")}]"
         val restored = mutableListOf<String>()
+        client.connect("ada")
         step { client.join("room", onRestore = { if (it.key == "first") error("no such row") else restored += it.key }) }
         assertEquals(listOf("second"), restored)
         assertIs<RestoreException>(errors.single())
