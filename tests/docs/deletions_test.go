@@ -36,7 +36,7 @@ var exceptions = []struct {
 	{`^client_events:`, ` writes `, "the file states a relay, and only its owner knows which events to allow"},
 	{`^- \{name: app`, `without a key`, "the file now says api_keys: [], which states that the API is open"},
 	{`^token_issuer:`, `another issuer`, "only the owner knows that several issuers share the keys"},
-	{`^token_audience:`, `another app`, "only the owner knows that other applications share the files of token_secrets"},
+	{`^token_audience:`, `another app`, "only the owner knows that other applications share the key files"},
 	{`^push_only_clients:`, `.`, "the file states join: token, and only its owner knows that some tokens must not read"},
 	{`^supabase_keys:`, `at /realtime/v1`, "the file states who may join, and these keys are public"},
 }
@@ -89,15 +89,31 @@ type trial struct {
 
 var placeholder = regexp.MustCompile(`\{([^{}]+)\}|\*`)
 
+// useKeyPair replaces token_secrets with token_keys. The application signs with a key pair, because a JWKS cannot
+// have a secret.
+func useKeyPair(options *yaml.Node) {
+	for i := 0; i < len(options.Content); i += 2 {
+		switch {
+		case options.Content[i].Value != "token_secrets":
+		case valueOf(options, "token_keys") == nil:
+			options.Content[i].Value = "token_keys"
+		default:
+			options.Content = slices.Delete(options.Content, i, i+2)
+		}
+	}
+}
+
 // newTrial points the addresses, keys and names in options at the application.
 func newTrial(t *testing.T, app *application, options *yaml.Node) *trial {
 	t.Helper()
 	apiKeys := "- {name: app, sha256: " + strings.Repeat("ab", 32) + ", scopes: [publish]}"
 	own := map[string]string{
-		"handler": app.url, "connect_handler": app.url, "token_jwks": app.url + "/keys", "token_secrets": app.keyFile,
+		"handler": app.url, "connect_handler": app.url, "token_jwks": app.url + "/keys", "token_keys": app.keyFile,
 		"token_issuer": "login", "token_audience": "app", "supabase_keys": "public", "api_keys": apiKeys,
 		"check_origin": "https://app.example",
 	}
+
+	useKeyPair(options)
 
 	r := &trial{app: app, topics: []string{"unlisted", "realtime:unlisted"}, mounts: []string{"/socket"}}
 	eachNode(options, func(mapping *yaml.Node) {
@@ -120,8 +136,8 @@ func newTrial(t *testing.T, app *application, options *yaml.Node) *trial {
 	if !has("api_keys") {
 		r.completion = append(r.completion, "SKEIN_API_KEYS="+apiKeys)
 	}
-	if !has("token_secrets") && !has("token_jwks") && !has("connect_handler") {
-		r.completion = append(r.completion, "SKEIN_TOKEN_SECRETS="+app.keyFile)
+	if !has("token_keys") && !has("token_jwks") && !has("connect_handler") {
+		r.completion = append(r.completion, "SKEIN_TOKEN_KEYS="+app.keyFile)
 	}
 	if !has("connect") {
 		r.completion = append(r.completion, "SKEIN_CONNECT=open")
