@@ -10,6 +10,12 @@
 //   - CallHandlersResponse.reads_histories. Without it, 0.15.0 reads each position with a unary call.
 //   - Finding.specific_check, for the rows of package checks with newSinceLastRelease. These notes travel under another
 //     name, or the doctor of 0.15.0 would exit with 1.
+//
+// These are read only because of 0.15.0:
+//
+//   - A file that is in token_keys as well as in token_secrets, see sources of package token. 0.15.0 finds its secrets
+//     only in the former, so the files of Compose set both.
+//   - The note DoubtfulSecret of package checks, which only such a process reports.
 package previous
 
 import meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"

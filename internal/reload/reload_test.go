@@ -38,6 +38,7 @@ type config struct {
 	Origins []string `conf:"check-origin" reload:"true"`
 	Secret  string   `conf:"handler-secret" reload:"true" secret:"true"`
 	Keys    []string `conf:"token-keys" reload:"true" secret:"file"`
+	Secrets []string `conf:"token-secrets" reload:"true" secret:"file"`
 	Mounts  []mount  `conf:"mounts" reload:"rows"`
 
 	namespace.Settings `reload:"true"`
@@ -400,6 +401,22 @@ func TestAReloadListsASecretThatWasAppliedBeforeIt(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTokenSecretsMayBeReplacedButNotLost(t *testing.T) {
+	const rest = "connect: token\n"
+	for _, c := range []struct{ before, after, problem string }{
+		{"token_keys: a\n", "token_secrets: a\n", ""},
+		{"token_secrets: a\n", "token_keys: b\n", ""},
+		{"token_secrets: a\n", "", "has no token_secrets any more"},
+	} {
+		p := start(t, rest+c.before)
+		write(t, p.path, rest+c.after)
+		got := p.node.Reload(t.Context(), "test").GetProblem()
+		if (got == "") != (c.problem == "") || !strings.Contains(got, c.problem) {
+			t.Errorf("from %q to %q: got %q, want %q", c.before, c.after, got, c.problem)
+		}
+	}
 }
 
 func TestWithoutWatchAnEmptiedFileIsReported(t *testing.T) {
