@@ -11,11 +11,14 @@ import (
 // This file charges a request by its items. An empty message of a batch has two or three bytes, but needs a structure,
 // an error and a part of the response.
 
-// The least sizes with which an item counts, in bytes.
+// The least sizes with which an item counts, in bytes. Like a byte of a request, it needs up to four times as much.
 const (
-	activeItem  = 256 // The router works on at most [limits.List] items of a request at a time.
-	waitingItem = 64  // Any other item needs only its position and its result.
+	activeItem  = 1024 // The router works on at most [limits.List] items of a request at a time.
+	waitingItem = 64   // Any other item needs only its position and its result.
 )
+
+// decodedItem is the memory of an empty item after decoding, in bytes.
+const decodedItem = 256
 
 // CoverItems waits until the claim also covers a request with that many items. Meanwhile the request occupies
 // buffered bytes. Errors have a gRPC status.
@@ -43,7 +46,7 @@ func (c *Claim) CoverLists(ctx context.Context, request any, size int) error {
 			items += m.Get(field).List().Len()
 		}
 	}
-	return c.CoverItems(ctx, items, int64(size+items*activeItem))
+	return c.CoverItems(ctx, items, int64(size+items*decodedItem))
 }
 
 // isAPI reports whether a message belongs to the API of backends.

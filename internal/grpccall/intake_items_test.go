@@ -44,11 +44,7 @@ func TestCallsAreChargedByTheirItems(t *testing.T) {
 			routerv1.RegisterOutboxServiceServer(r, routerv1.UnimplementedOutboxServiceServer{})
 			presencev1.RegisterPresenceServiceServer(r, presencev1.UnimplementedPresenceServiceServer{})
 		})
-		for range limits.Request / grpccall.MediumRequest {
-			if err := (&grpccall.Claim{Of: b}).Grow(t.Context(), grpccall.MediumRequest, 1); err != nil {
-				t.Fatal(err)
-			}
-		}
+		fill(t, b)
 
 		for method, request := range requests {
 			for items, want := range map[int]codes.Code{10: codes.Unimplemented, limits.List: codes.ResourceExhausted} {

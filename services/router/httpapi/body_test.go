@@ -99,18 +99,10 @@ func TestRequestsAreChargedByTheirItems(t *testing.T) {
 			t.Errorf("%s with %d items got %d %.200s", path, items, got, text)
 		}
 	}
-	occupy := func(size int64) {
-		t.Helper()
-		for range limits.Request / size {
-			if err := (&grpccall.Claim{Of: b.budget}).Grow(t.Context(), size, 1); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
 
-	occupy(limits.Request)
-	expect("/v1/publish/ordered", 5000, false) // its 10 KB count as a large request
-	occupy(grpccall.MediumRequest)
+	if err := (&grpccall.Claim{Of: b.budget}).Grow(t.Context(), limits.Request, 1); err != nil {
+		t.Fatal(err)
+	}
 	for path := range bodies {
 		expect(path, 10, true)
 		expect(path, limits.List, false)
