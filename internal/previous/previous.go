@@ -17,18 +17,3 @@
 //     only in the former, so the files of Compose set both.
 //   - The note DoubtfulSecret of package checks, which only such a process reports.
 package previous
-
-import meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-
-// Absence repeats the absent routers of a report in the only fields that 0.14.0 knows. That release awaits only the
-// routers that may have clients, and have no replacement. Without Updated, it would expect no further report.
-func Absence(report *meshv1.Absence) {
-	report.Updated = true
-	for _, r := range report.GetAbsent() {
-		if r.GetServing() && r.GetFleet() > 0 {
-			report.Routers = append(report.Routers, r.GetId())
-			report.Fleet = max(report.GetFleet(), r.GetFleet())
-			report.Age = r.GetAge()
-		}
-	}
-}

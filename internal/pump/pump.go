@@ -31,6 +31,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/grpccall"
@@ -53,6 +55,10 @@ const (
 
 // ErrUnresponsive means that nothing was received from the peer for [IdleTimeout].
 var ErrUnresponsive = errors.New("pump: peer is unresponsive")
+
+// ErrLeaving is the status with which a router that stops as planned ends its streams. Edges of the neighbouring
+// releases compare it, so its text must not change.
+var ErrLeaving = status.Error(codes.Unavailable, "this router is leaving")
 
 // Stream describes one end of a stream: what it sends, and how it handles received
 // messages. Item is the type of queued items, Out the type of sent messages, and In the

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/cluster"
+	"github.com/skein-mesh/skein/internal/pump"
 	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/exchange"
@@ -172,8 +173,6 @@ func (r *Router) watch(ctx context.Context, state ownership.State) (reachable bo
 
 var errReplaced = status.Error(codes.Unavailable, "another router has the same id and started later; connect to that router")
 
-var errLeaving = status.Error(codes.Unavailable, "this router is leaving")
-
 // endTime is the maximum time for streams to end. A stream whose receiver does not read
 // ends only when the server stops.
 const endTime = time.Second
@@ -183,7 +182,7 @@ const endTime = time.Second
 // view without other routers.
 func (r *Router) endStreams(ctx context.Context) error {
 	<-ctx.Done()
-	r.streams.Refuse(errLeaving)
+	r.streams.Refuse(pump.ErrLeaving)
 	r.await(context.WithoutCancel(ctx), endTime, func() bool { return r.streams.Len() == 0 })
 	return nil
 }
@@ -302,7 +301,7 @@ func (r *Router) dismissCallers(ctx context.Context, limit time.Duration) {
 			r.callers.Disconnect() // or each later step of the stop would wait for them again
 			return
 		}
-		r.callers.Streams.End(errLeaving)
+		r.callers.Streams.End(pump.ErrLeaving)
 	}
 }
 

@@ -140,6 +140,26 @@ func TestNoPartitionLosesSilently(t *testing.T) {
 			d.judge(d.longestDelay())
 		})
 	})
+	t.Run("resets hide all routers from an edge, and new ones start beside it", func(t *testing.T) {
+		runSilentPartition(t, 2, refused, func(d *divided) *routerNode {
+			lost := d.routers[0]
+			d.divide(far, d.routers, d.edges[:1])
+			time.Sleep(5 * time.Second) // virtual time
+			d.startRouter("", near)
+			d.startRouter("", near)
+			time.Sleep(40 * time.Second) // virtual time
+			return lost
+		})
+	})
+	// The near side sees exactly what it sees when an edge is killed, and a router 20 s later.
+	t.Run("resets cut off an edge, and later a router joins it", func(t *testing.T) {
+		runSilentPartition(t, 3, refused, func(d *divided) *routerNode {
+			d.divide(far, nil, d.edges[:1])
+			time.Sleep(20 * time.Second) // virtual time
+			d.divide(far, d.routers[:1], nil)
+			return d.routers[0]
+		})
+	})
 	t.Run("it lasts over 8 minutes", func(t *testing.T) {
 		runSilentPartition(t, 2, dropped, func(d *divided) *routerNode {
 			lost := d.loseFirstHost()
@@ -149,22 +169,51 @@ func TestNoPartitionLosesSilently(t *testing.T) {
 	})
 }
 
-func TestRestartOfAllRoutersStartsNoRound(t *testing.T) {
-	for _, routers := range []int{1, 3} {
-		var log journal
-		runDivided(t, size{routers: routers, edges: 3, seed: *firstSeed, log: &log}, 3, func(d *divided) {
-			old := slices.Clone(d.routers)
-			d.crash(old...)
-			time.Sleep(time.Second) // virtual time
-			for _, r := range old {
-				d.startRouter(r.id, near)
-			}
-			time.Sleep(time.Minute) // virtual time
+func TestRoundsGoOnOnlyIfAllRoutersCrashAndMove(t *testing.T) {
+	move := func(d *divided, old *routerNode) { d.startRouter(old.id, near) }
+	crash := func(d *divided) { d.crash(d.routers...) }
+	stop := func(d *divided) {
+		for _, r := range d.routers {
+			r.cancel()
+		}
+		for _, r := range slices.Clone(d.routers) {
+			d.stopRouter(r)
+		}
+	}
 
-			if rounds := log.lines("clients refetch their state, because"); len(rounds) > 0 {
-				t.Errorf("a fleet of %d has run rounds: %q", routers, rounds)
-			}
-		})
+	for name, c := range map[string]struct {
+		end   func(*divided)
+		start func(d *divided, old *routerNode)
+		goOn  bool
+	}{
+		"they stop as planned":           {stop, move, false},
+		"they return at their addresses": {crash, func(d *divided, old *routerNode) { d.reboot(old, near) }, false},
+		"they return at other addresses": {crash, move, true},
+	} {
+		for _, routers := range []int{1, 3} {
+			t.Run(fmt.Sprint(name, "/", routers), func(t *testing.T) {
+				runDivided(t, size{routers: routers, edges: 3, seed: *firstSeed}, 3, func(d *divided) {
+					old := slices.Clone(d.routers)
+					c.end(d)
+					time.Sleep(time.Second) // virtual time
+					for _, r := range old {
+						c.start(d, r)
+					}
+					time.Sleep(time.Minute) // virtual time
+
+					refetches, goOn := d.refetchesPerChannel(true), d.roundsAt(d.routers[0]) != ""
+					if goOn != c.goOn || !goOn && refetches > 1 {
+						t.Errorf("%.1f refetches per channel; the rounds go on: %t, want %t", refetches, goOn, c.goOn)
+					}
+
+					d.confirmAll()
+					settle()
+					if rounds := d.roundsAt(d.routers[0]); rounds != "" {
+						t.Errorf("after an operator's confirmation: %s", rounds)
+					}
+				})
+			})
+		}
 	}
 }
 

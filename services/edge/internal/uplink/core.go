@@ -54,7 +54,6 @@ type core struct {
 	streams  map[string]*routerStream   // the attached streams without bootstrap streams, by router id
 	outside  map[ring.Member]bool       // true for routers of another group that have no vote; see [core.voters]
 	absent   map[ring.Member]time.Time  // when routers have last reported these as absent
-	former   []*formerRouters           // the groups that the edge has lost, oldest first
 
 	adopted      view        // decides which router owns a topic
 	earlierViews []ring.Ring // the views before it, until all announcements are complete
@@ -91,6 +90,8 @@ type effects struct {
 	gaps      []gap
 	doubt     bool      // any topic without a history may lack messages
 	doubtUpTo time.Time // the same, for messages before this time; zero for none
+
+	lostAll *lostRouters // the edge has lost its last stream to the routers of a view; nil otherwise
 }
 
 // gap has the arguments of [Local.Interrupt].

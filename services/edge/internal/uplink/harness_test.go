@@ -19,6 +19,7 @@ type bench struct {
 	confirmed map[string]error
 	failed    func(string) bool
 	doubted   bool
+	lostAll   []string // the routers that the edge has lost all at once
 }
 
 // tester contains the common methods of [testing.T] and [rapid.T].
@@ -51,6 +52,11 @@ func (b *bench) apply() {
 	}
 	for _, g := range b.fx.gaps {
 		b.failed = g.match
+	}
+	if b.fx.lostAll != nil {
+		for _, m := range b.fx.lostAll.routers {
+			b.lostAll = append(b.lostAll, m.ID)
+		}
 	}
 	b.doubted = b.doubted || b.fx.doubt || !b.fx.doubtUpTo.IsZero()
 	b.fx = effects{}

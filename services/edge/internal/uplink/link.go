@@ -128,13 +128,14 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	defer l.uplink.deps.Watchdog.Remove(watch)
 
 	first := &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)}
+	newAbsent := func() []*meshv1.AbsentRouter { return nil }
 	if !stream.bootstrap {
-		first.Absent = l.uplink.absences.all(time.Now())
+		newAbsent = l.uplink.absences.changes()
+		first.Absent = newAbsent()
 	}
 
 	newOverrides := choice.Changes(l.uplink.overrides)
 	rivals := l.uplink.core.lastingRivals(stream)
-	newFormer := l.uplink.core.formerChanges(stream)
 	err := pump.Stream[item, meshv1.AttachRequest, meshv1.AttachResponse]{
 		First: first,
 		Queue: stream.out,
@@ -143,7 +144,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 		Heartbeat: func() *meshv1.AttachRequest {
 			return &meshv1.AttachRequest{
 				Heartbeat: true, Received: stream.received.Load(), Overrides: newOverrides(),
-				Rivals: rivals(), Former: newFormer(),
+				Rivals: rivals(), Absent: newAbsent(),
 			}
 		},
 		Handle: func(m *meshv1.AttachResponse) error {
@@ -257,6 +258,7 @@ func (r *receiver) noteRounds(rounds *meshv1.Rounds) {
 func (r *receiver) end(err error) {
 	u := r.link.uplink
 	r.stream.timedOut = errors.Is(err, pump.ErrUnresponsive)
+	r.stream.left = errors.Is(err, pump.ErrLeaving)
 	if r.stream.timedOut {
 		u.absences.fellSilent(r.stream, time.Now())
 	}

@@ -36,6 +36,7 @@ type routerStream struct {
 	lastPacked atomic.Uint64 // seq of the last publish that was passed to gRPC
 	dismissed  bool          // the router has ended the stream because this edge was silent
 	timedOut   bool          // this edge has ended it because the router was silent
+	left       bool          // the router has ended it because it stops as planned
 
 	// The core's mu guards all remaining fields. Only the stream's receiver writes the first five, so it may read
 	// them without the lock.

@@ -59,6 +59,7 @@ type tenure struct {
 	ring      ring.Ring     // the owners in the router's last view on that stream
 	remainder remainder
 	exiting   bool // other routers have listed it as leaving, or its port is closed
+	left      bool // the router itself has said that it leaves
 
 	// returned is when other routers stopped reporting it as absent, and wallReturned is the same on the clock of the
 	// process. They are zero unless the edge has waited for a stream since; see [core.awaitReturned].

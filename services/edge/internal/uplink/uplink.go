@@ -271,6 +271,9 @@ func (u *Uplink) apply(fx *effects, local Local) {
 		}
 		local.Interrupt(g.match, g.ended, g.crashed)
 	}
+	if fx.lostAll != nil {
+		u.absences.lostAll(*fx.lostAll, time.Now())
+	}
 	if fx.doubt {
 		now := time.Now()
 		u.rounds.reported(now, now)
@@ -287,6 +290,7 @@ func (u *Uplink) apply(fx *effects, local Local) {
 	fx.flushed = fx.flushed[:0]
 	fx.confirmed = fx.confirmed[:0]
 	fx.lost = nil
+	fx.lostAll = nil
 	fx.gaps = nil
 	fx.doubt = false
 	fx.doubtUpTo = time.Time{}

@@ -151,7 +151,7 @@ func (c *core) detach(stream *routerStream, fx *effects) {
 		delete(c.streams, stream.id)
 	}
 	stream.waiting = nil
-	c.noteIfLastOfItsGroup(stream)
+	c.noteIfLastOfItsView(stream, fx)
 
 	// The election comes first, so that retries go to the owners that the remaining routers report.
 	c.updateMembers()

@@ -24,7 +24,8 @@ const handOnTime = failure.Max + 5*time.Second
 // absences keeps the absent routers that each router has last reported, until another router has outlived it.
 type absences struct {
 	mu      sync.Mutex
-	reports map[ring.Member]absenceReport // by their sender
+	reports map[ring.Member]absenceReport // by their sender, or by the router that the edge has lost itself
+	losses  uint64                        // how often the edge has lost all routers of a view
 }
 
 type absenceReport struct {
@@ -47,7 +48,14 @@ func (a *absences) reported(router ring.Member, absent []*meshv1.AbsentRouter, n
 	return before
 }
 
-// fellSilent adds an owner whose stream has timed out, because no router may be left to notice its absence.
+// lostRouters are owners that the edge has lost, and whose absence no router may be left to notice.
+type lostRouters struct {
+	routers []member
+	fleet   int // the number of owners in their view
+	site    string
+}
+
+// fellSilent adds an owner whose stream has timed out.
 func (a *absences) fellSilent(stream *routerStream, now time.Time) {
 	self, owns := stream.owner()
 	if !owns {
@@ -56,12 +64,48 @@ func (a *absences) fellSilent(stream *routerStream, now time.Time) {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.add(lostRouters{[]member{self}, len(stream.view.ring.Members()), stream.site}, now)
+}
 
-	router := ring.Member{ID: stream.id, Incarnation: stream.incarnation}
-	absent := append(a.reports[router].aged(now), &meshv1.AbsentRouter{
-		Id: self.ID, Incarnation: self.Incarnation, Address: self.Address, Fleet: int64(len(stream.view.ring.Members())),
-	})
-	a.reports[router] = absenceReport{now, absent}
+// lostAll adds the owners of a view to which no stream is left. They may have closed their connections, but so does a
+// firewall, and none of them can tell the next routers which it was.
+func (a *absences) lostAll(lost lostRouters, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.add(lost, now)
+	a.losses++
+}
+
+// add appends each router to its own report, so that its next report withdraws the entry. The caller holds mu.
+func (a *absences) add(lost lostRouters, now time.Time) {
+	for _, m := range lost.routers {
+		router := ring.Member{ID: m.ID, Incarnation: m.Incarnation}
+		absent := a.reports[router].aged(now)
+		if !slices.Contains(processesOf(absent), router) {
+			absent = append(absent, &meshv1.AbsentRouter{
+				Id: m.ID, Incarnation: m.Incarnation, Address: m.Address, Fleet: int64(lost.fleet), Site: lost.site,
+			})
+		}
+		a.reports[router] = absenceReport{now, absent}
+	}
+}
+
+// changes returns a function for the messages of one stream. It returns all absent routers at its first call, and again
+// after each call of lostAll.
+func (a *absences) changes() func() []*meshv1.AbsentRouter {
+	var sent uint64
+	first := true
+	return func() []*meshv1.AbsentRouter {
+		a.mu.Lock()
+		losses := a.losses
+		a.mu.Unlock()
+
+		if !first && losses == sent {
+			return nil
+		}
+		first, sent = false, losses
+		return a.all(time.Now())
+	}
 }
 
 // all returns the absent routers of all reports. A router can be listed several times.
@@ -82,6 +126,36 @@ func (r absenceReport) aged(now time.Time) (absent []*meshv1.AbsentRouter) {
 		absent = append(absent, router)
 	}
 	return absent
+}
+
+// noteIfLastOfItsView handles a stream that was just detached. The caller holds mu.
+func (c *core) noteIfLastOfItsView(ended *routerStream, fx *effects) {
+	if ended.left || stateOf(ended.view.members, ended.id, ended.incarnation) == cluster.StateLeaving {
+		ended.inbox.left = true
+	}
+
+	stray := c.outside[ring.Member{ID: ended.id, Incarnation: ended.incarnation}] // the edge has not served its group
+	if ended.bootstrap || stray {
+		return
+	}
+
+	var owners []member
+	for _, m := range ended.view.members {
+		stream, in := c.streams[m.ID], c.inboxes[m.ID]
+		if stream != nil && stream.incarnation == m.Incarnation {
+			return
+		}
+
+		// Routers that stop together can exit before gossip has told them of each other.
+		left := in != nil && in.incarnation == m.Incarnation && in.left
+		if m.Role == cluster.RoleRouter && m.State == cluster.StateReady && !left {
+			owners = append(owners, m)
+		}
+	}
+
+	if len(owners) > 0 {
+		fx.lostAll = &lostRouters{owners, len(ended.view.ring.Members()), ended.site}
+	}
 }
 
 // owner returns the router of a regular stream, if it owns topics in its own last view.

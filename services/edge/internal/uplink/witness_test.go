@@ -47,3 +47,44 @@ func TestReportsOfOneRoundCauseOneNotice(t *testing.T) {
 		t.Errorf("the notices are at the seconds %v, want one after each round since the start", notices)
 	}
 }
+
+func TestRoutersCountAsLostOnlyWithTheLastStreamOfTheirView(t *testing.T) {
+	for name, c := range map[string]struct {
+		end  func(b *bench, r1, r2 *stream)
+		want []string
+	}{
+		"one of two": {func(_ *bench, r1, _ *stream) { r1.end() }, nil},
+		"both":       {func(_ *bench, r1, r2 *stream) { r1.end(); r2.end() }, []string{"r1", "r2"}},
+		"one has stopped as planned": {func(_ *bench, r1, r2 *stream) {
+			r1.stream.left = true
+			r1.end()
+			r2.end()
+		}, []string{"r2"}},
+		"a stray router": {func(b *bench, _, _ *stream) {
+			b.core.setOutside(map[ring.Member]bool{{ID: "x", Incarnation: 1}: true})
+			b.attach("x", viewOf("x")).end()
+		}, nil},
+	} {
+		b := newBench(t)
+		c.end(b, b.attach("r1", viewOf("r1", "r2")), b.attach("r2", viewOf("r1", "r2")))
+		if !slices.Equal(b.lostAll, c.want) {
+			t.Errorf("%s: the edge has lost %v, want %v", name, b.lostAll, c.want)
+		}
+	}
+}
+
+func TestOpenStreamLearnsOnceOfLostRouters(t *testing.T) {
+	a := absences{reports: map[ring.Member]absenceReport{}}
+	next := a.changes()
+	next()
+
+	a.lostAll(lostRouters{routers: []member{{ID: "r", Incarnation: 1}}, fleet: 1}, time.Now())
+	if first, second := next(), next(); len(first) != 1 || len(second) > 0 {
+		t.Errorf("the heartbeats have %v and %v, want r in the first one", first, second)
+	}
+
+	a.reported(ring.Member{ID: "r", Incarnation: 1}, nil, time.Now())
+	if got := a.all(time.Now()); len(got) > 0 {
+		t.Errorf("got %v after the router has responded, want nothing", got)
+	}
+}

@@ -21,6 +21,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,8 +83,6 @@ type Groups interface {
 	Deters(edge string, now time.Time) bool
 	// Adopted receives the ready routers of each view that an edge adopts.
 	Adopted(edge string, routers []string, now time.Time)
-	// RanBeside reports whether the routers that an edge has lost were another group that ran at the same time.
-	RanBeside(former []*meshv1.Member, lostAt time.Time) bool
 	// Detached follows the end of the edge's current stream.
 	Detached(edge string)
 }
@@ -160,8 +159,7 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 	x.Received() // Even a heartbeat shows that this router is not cut off.
 
 	// A new router can become ready once its edges have attached, so it must know the absent routers by then.
-	x.Witnessed(m.GetAbsent(), m.GetRivals())
-	p.server.noteFormer(m.GetFormer())
+	x.Witnessed(p.server.withinSite(m.GetAbsent()), m.GetRivals())
 	if p.edge == nil {
 		if err := p.attach(ctx, m.GetHello()); err != nil {
 			return err
@@ -209,17 +207,11 @@ func (p *edgeStream) adopted(routers []string) {
 	}
 }
 
-// noteFormer handles the routers that an edge has served before. former may be nil.
-func (s *Server) noteFormer(former *meshv1.FormerRouters) {
-	otherSite := former.GetSite() != s.hello.GetSite() // the bridge reports what it loses
-	if former == nil || s.groups == nil || otherSite {
-		return
-	}
-
-	lostAt := time.Now().Add(-former.GetAge().AsDuration())
-	if s.groups.RanBeside(former.GetRouters(), lostAt) {
-		s.exchange.Abandoned(former.GetRouters(), lostAt)
-	}
+// withinSite leaves out the absent routers of other sites, because the bridge reports what it loses.
+func (s *Server) withinSite(absent []*meshv1.AbsentRouter) []*meshv1.AbsentRouter {
+	return slices.DeleteFunc(slices.Clone(absent), func(r *meshv1.AbsentRouter) bool {
+		return r.GetSite() != "" && r.GetSite() != s.hello.GetSite()
+	})
 }
 
 func (p *edgeStream) attach(ctx context.Context, hello *meshv1.Hello) error {

@@ -1,10 +1,6 @@
 package exchange
 
-import (
-	"time"
-
-	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-)
+import meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 
 // LinkClosed precedes [Exchange.LinkDown] if the other side has ended the link, as it does in a crash.
 func (x *Exchange) LinkClosed(id string) {
@@ -37,13 +33,6 @@ func (x *Exchange) Divided(rivals []*meshv1.Member) {
 	for _, rival := range rivals {
 		x.absence.Divided(rival, x.opts.Now())
 	}
-}
-
-// Abandoned runs one round for the routers of another group, whose edge has come over to this one.
-func (x *Exchange) Abandoned(routers []*meshv1.Member, lostAt time.Time) {
-	x.begin()
-	defer x.commit()
-	x.absence.Abandoned(routers, lostAt)
 }
 
 // ConfirmOff runs the last round for absent routers whose machines are off: those with these ids, or all. It returns

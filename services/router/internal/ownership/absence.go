@@ -1,7 +1,6 @@
 package ownership
 
 import (
-	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -39,9 +38,10 @@ type Absence struct {
 	members *Members
 	owners  *Owners
 
-	absent []*absentee // oldest first
-	ended  []ending    // oldest first
-	off    []string    // see [Notice.Off]; shared, so a change replaces the list
+	absent        []*absentee    // oldest first
+	exits         []exit         // oldest first
+	confirmations []confirmation // oldest first
+	off           []string       // see [Notice.Off]; shared, so a change replaces the list
 
 	linked     map[string]*meshv1.Member // the peers whose loss would be an absence
 	closed     map[string]bool           // those of them that have closed their link
@@ -49,17 +49,17 @@ type Absence struct {
 	edgeLostAt time.Time
 	own        ownReturn
 
-	last      Round
-	abandoned []*absentee // the causes of a round at the next update
+	last Round
 
-	newEnding bool                  // the peers have yet to learn of an entry in ended
+	newEnding bool                  // the peers have yet to learn of an exit or a confirmation
 	shared    atomic.Pointer[facts] // what the peers were last sent
 }
 
-// absentee is the record of one absent router process.
+// absentee is the record of one absent router process, or the one that stands for all earlier absences.
 type absentee struct {
 	ring.Member
 
+	earlier bool // it stands for the earlier absences, and has only their times
 	address string
 	fleet   int       // the number of routers with which it counts as replaced; 0 once it is
 	since   time.Time // from when its rounds count
@@ -80,11 +80,6 @@ func (r *absentee) seemsCrashed() bool { return r.closed && !r.serving }
 func (r *absentee) causesRounds() bool { return !r.seemsCrashed() && r.backAt.IsZero() }
 
 func (r *absentee) young(now time.Time) bool { return now.Sub(r.since) < FirstDoubt }
-
-// is reports whether the record is about a process. A router of 0.14.0 reports no incarnations.
-func (r *absentee) is(m ring.Member) bool {
-	return r.ID == m.ID && (r.Incarnation == m.Incarnation || r.Incarnation == 0 || m.Incarnation == 0)
-}
 
 func processOf(m *meshv1.Member) ring.Member {
 	return ring.Member{ID: m.GetId(), Incarnation: m.GetIncarnation()}
@@ -130,20 +125,8 @@ func (a *Absence) Divided(rival *meshv1.Member, now time.Time) {
 		r = a.record(rival, now)
 	}
 
-	r.address = cmp.Or(r.address, rival.GetAddress()) // the probes of 0.14.0 have none
 	r.serving = true
 	r.heardAt = now
-}
-
-// Abandoned reports routers that have served an edge of this fleet until a time, and that this group has never met.
-// They cause one round, unless one has run since then.
-func (a *Absence) Abandoned(routers []*meshv1.Member, lostAt time.Time) {
-	if a.last.At.After(lostAt) {
-		return
-	}
-	for _, r := range routers {
-		a.abandoned = append(a.abandoned, &absentee{Member: processOf(r), since: lostAt})
-	}
 }
 
 // Update follows the links, the view and the time. It reports which epochs must end now.
@@ -155,15 +138,14 @@ func (a *Absence) Update(now time.Time) Doubt {
 	a.view = a.owners.Ring
 	a.refuteCrashes(now)
 
-	causes := a.abandoned
-	a.abandoned = nil
+	var causes []*absentee
 	a.absent = slices.DeleteFunc(a.absent, func(r *absentee) bool {
 		over, due := a.follow(r, now)
 		if due {
 			causes = append(causes, r)
 		}
-		if over && a.isConfirmed(r) {
-			a.noteOff(r.ID)
+		if over {
+			a.conclude(r)
 		}
 		return over
 	})
@@ -194,7 +176,7 @@ func (a *Absence) Update(now time.Time) Doubt {
 func (a *Absence) followLinks(now time.Time) {
 	for id, state := range a.members.Others() {
 		if state == meshv1.State_STATE_LEAVING { // it orders nothing from now on
-			a.noteEnding(ending{processOf(a.members.Router(id)), now})
+			a.noteExit(processOf(a.members.Router(id)), now)
 		}
 	}
 
@@ -217,7 +199,7 @@ func (a *Absence) followLinks(now time.Time) {
 // connected reports whether gossip lists a process, and this router has both streams with it.
 func (a *Absence) connected(m ring.Member) bool {
 	listed, peer := a.members.Router(m.ID), a.owners.peers[m.ID]
-	same := listed != nil && (m.Incarnation == listed.GetIncarnation() || m.Incarnation == 0)
+	same := listed != nil && m.Incarnation == listed.GetIncarnation()
 	return same && hasBothStreams(peer) && peer.Hello.GetIncarnation() == listed.GetIncarnation()
 }
 
@@ -267,7 +249,7 @@ func (a *Absence) add(r *absentee) {
 
 func (a *Absence) find(m ring.Member) *absentee {
 	for _, r := range a.absent {
-		if r.is(m) {
+		if !r.earlier && r.Member == m {
 			return r
 		}
 	}
@@ -299,13 +281,13 @@ func (a *Absence) refuteCrashes(now time.Time) {
 }
 
 func (a *Absence) isSelf(r *absentee) bool {
-	return r.ID == a.owners.Self && r.is(processOf(a.members.Router(r.ID)))
+	return r.ID == a.owners.Self && r.Member == processOf(a.members.Router(r.ID))
 }
 
 // follow reports whether an absence is over, and whether it needs a round now, apart from its schedule.
 func (a *Absence) follow(r *absentee, now time.Time) (over, round bool) {
 	if a.hasSuccessor(r) {
-		a.noteEnding(ending{r.Member, now})
+		a.noteExit(r.Member, now)
 	}
 
 	connected := a.connected(r.Member)
@@ -343,7 +325,7 @@ func (r *absentee) followReturn(now time.Time) (over, round bool) {
 	away := now.Sub(r.lostAt)
 	tookNothingOver := away < YieldTime && r.heardAt.IsZero()
 	othersMayHaveExited := away >= FirstDoubt // routers that came and went on its side
-	return tookNothingOver, othersMayHaveExited || r.Incarnation == 0
+	return tookNothingOver, othersMayHaveExited
 }
 
 // present returns the number of routers in the view that are not absent. Gossip can list one before it is reachable.

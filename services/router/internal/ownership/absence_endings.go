@@ -9,38 +9,81 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 )
 
-// maxEndings is the number of endings that a router remembers. If it has forgotten one, an outdated report can start
-// the rounds for that router again, which loses nothing.
+// An ending says that a process acknowledges no more messages. Unlike a return, that is true for the whole fleet.
+// There are two kinds: an [exit], which routers observe, and a [confirmation], which an operator states.
+
+// maxEndings is the number of endings of each kind that a router remembers. If it has forgotten one, an outdated report
+// can start the rounds for that router again, which loses nothing.
 const maxEndings = 64
 
-// ending says that a process acknowledges no more messages. Unlike a return, that is true for the whole fleet.
-// Without an incarnation, it covers the processes with that id that were absent at that time.
-type ending struct {
-	ring.Member
+// exit says that exactly this process has ended.
+type exit struct {
+	process ring.Member
+	at      time.Time
 
-	at time.Time
+	// hearsay is set while this router has only a peer's word for it, and has had histories at that time. If the
+	// process is then reported as absent, these histories still need its last round.
+	hearsay bool
 }
 
-// hasExited reports whether exactly this process is known to have ended.
-func (a *Absence) hasExited(m ring.Member) bool {
-	return m.Incarnation != 0 && slices.ContainsFunc(a.ended, func(e ending) bool { return e.Member == m })
+// confirmation is an operator's statement that the routers of a subject that were absent at a time are off.
+type confirmation struct {
+	subject subject
+	at      time.Time
 }
+
+// subject is what an operator can name: the processes with an id, or the earlier routers.
+type subject struct {
+	id      string
+	earlier bool
+}
+
+func (s subject) String() string {
+	if s.earlier {
+		return EarlierRouters
+	}
+	return s.id
+}
+
+func (r *absentee) subject() subject { return subject{r.ID, r.earlier} }
+
+// exitOf returns the exit of a process, or nil.
+func (a *Absence) exitOf(m ring.Member) *exit {
+	i := slices.IndexFunc(a.exits, func(e exit) bool { return e.process == m })
+	if i < 0 {
+		return nil
+	}
+	return &a.exits[i]
+}
+
+func (a *Absence) hasExited(m ring.Member) bool { return a.exitOf(m) != nil }
 
 // isConfirmed reports whether an operator has stated that the machine of an absent router is off.
 func (a *Absence) isConfirmed(r *absentee) bool {
-	return slices.ContainsFunc(a.ended, func(e ending) bool {
-		return e.Incarnation == 0 && e.ID == r.ID && !r.lostAt.After(e.at)
+	return slices.ContainsFunc(a.confirmations, func(c confirmation) bool {
+		return c.subject == r.subject() && !r.lostAt.After(c.at)
 	})
 }
 
 func (a *Absence) hasEnded(r *absentee) bool { return a.hasExited(r.Member) || a.isConfirmed(r) }
 
-// noteOff remembers that an operator has ended an absence, so that doctor stops reporting the loss.
-func (a *Absence) noteOff(id string) {
-	if id != "" && !slices.Contains(a.off, id) {
-		a.off = append(slices.Clone(a.off[max(len(a.off)+1-maxEndings, 0):]), id)
+// isSettled reports whether a reported router has ended, and needs no further round here.
+func (a *Absence) isSettled(r *absentee) bool {
+	e := a.exitOf(r.Member)
+	return e != nil && !e.hearsay || a.isConfirmed(r)
+}
+
+// conclude follows the end of an absence. If an operator has ended it, doctor stops reporting the loss.
+func (a *Absence) conclude(r *absentee) {
+	if e := a.exitOf(r.Member); e != nil {
+		e.hearsay = false
+	}
+	if a.isConfirmed(r) && !r.earlier && !slices.Contains(a.off, r.ID) {
+		a.off = latest(append(slices.Clone(a.off), r.ID))
 	}
 }
+
+func latest[T any](list []T) []T { return list[max(len(list)-maxEndings, 0):] }
 
 // forgetRestarted drops the ids that are in use again, because the loss of that process would be a new one.
 func (a *Absence) forgetRestarted() {
@@ -50,43 +93,58 @@ func (a *Absence) forgetRestarted() {
 	}
 }
 
-// noteEnding adds an ending of which this router has its own evidence. Only these are announced, so that two routers
+// noteExit adds an exit of which this router has its own evidence. Only these are announced, so that two routers
 // with full lists cannot keep answering each other.
-func (a *Absence) noteEnding(e ending) {
-	if !a.hasExited(e.Member) {
-		a.newEnding = true
-		a.addEnding(e)
+func (a *Absence) noteExit(m ring.Member, now time.Time) {
+	if known := a.exitOf(m); known != nil {
+		known.hearsay = false
+		return
 	}
+
+	a.newEnding = true
+	a.addExit(exit{process: m, at: now})
 }
 
-func (a *Absence) addEnding(e ending) {
-	a.ended = slices.DeleteFunc(a.ended, func(known ending) bool { return known.Member == e.Member })
-	a.ended = append(a.ended, e)
-	slices.SortStableFunc(a.ended, func(x, y ending) int { return x.at.Compare(y.at) })
-	a.ended = a.ended[max(len(a.ended)-maxEndings, 0):]
+func (a *Absence) addExit(e exit) {
+	if a.hasExited(e.process) {
+		return
+	}
+
+	a.exits = append(a.exits, e)
+	slices.SortStableFunc(a.exits, func(x, y exit) int { return x.at.Compare(y.at) })
+	a.exits = latest(a.exits)
 }
 
-// learnEnding adds the ending that a peer reports. Times drift while they are passed on, so a small difference is none.
-func (a *Absence) learnEnding(e ending) {
-	known := slices.ContainsFunc(a.ended, func(k ending) bool { return k.Member == e.Member && e.at.Sub(k.at) < Lately })
-	if !known {
-		a.addEnding(e)
+// addConfirmation replaces an earlier one with the same subject.
+func (a *Absence) addConfirmation(c confirmation) {
+	a.confirmations = slices.DeleteFunc(a.confirmations, func(k confirmation) bool { return k.subject == c.subject })
+	a.confirmations = append(a.confirmations, c)
+	slices.SortStableFunc(a.confirmations, func(x, y confirmation) int { return x.at.Compare(y.at) })
+	a.confirmations = latest(a.confirmations)
+}
+
+// learnConfirmation adds one that a peer reports. Times drift while they are passed on, so a small difference is none.
+func (a *Absence) learnConfirmation(c confirmation) {
+	same := func(k confirmation) bool { return k.subject == c.subject && c.at.Sub(k.at) < Lately }
+	if !slices.ContainsFunc(a.confirmations, same) {
+		a.addConfirmation(c)
 	}
 }
 
 // hasSuccessor reports whether another process, which may be this one, responds at the address of an absent one.
-// A DNS name proves nothing, because it can move to a replacement while the old process runs.
 func (a *Absence) hasSuccessor(r *absentee) bool {
-	succeeds := func(id string) bool {
-		m := a.members.Router(id)
-		return m != nil && m.GetAddress() == r.address && processOf(m) != r.Member
-	}
-
-	found := succeeds(a.owners.Self)
+	found := a.succeeds(a.owners.Self, r)
 	for id := range a.linked {
-		found = found || succeeds(id)
+		found = found || a.succeeds(id, r)
 	}
-	return found && hasIP(r.address)
+	return found
+}
+
+// succeeds reports whether the router with an id has the address of an absent one. A DNS name proves nothing, because
+// it can move to a replacement while the old process runs.
+func (a *Absence) succeeds(id string, r *absentee) bool {
+	m := a.members.Router(id)
+	return m != nil && m.GetAddress() == r.address && processOf(m) != r.Member && hasIP(r.address)
 }
 
 // hasIP reports whether an address has an IP address as its host. Those of IPv6 stand in brackets.
@@ -101,7 +159,7 @@ func hasIP(address string) bool {
 func (a *Absence) ConfirmOff(ids []string, all bool, now time.Time) (confirmed, remaining []string, err error) {
 	var off []*absentee
 	for _, r := range a.absent {
-		switch named := slices.Contains(ids, r.ID) && r.ID != ""; {
+		switch named := !r.earlier && slices.Contains(ids, r.ID); {
 		case !r.backAt.IsZero():
 		case named || all && r.causesRounds():
 			off = append(off, r)
@@ -111,7 +169,7 @@ func (a *Absence) ConfirmOff(ids []string, all bool, now time.Time) (confirmed, 
 	}
 
 	for _, r := range off {
-		listed := r.ID != "" && processOf(a.members.Router(r.ID)) == r.Member
+		listed := !r.earlier && processOf(a.members.Router(r.ID)) == r.Member
 		if listed || now.Sub(r.heardAt) < heardTime {
 			return nil, nil, fmt.Errorf("router %s at %s still runs, or did so some seconds ago: gossip lists it, or "+
 				"an edge hears it; stop it or repair the network, and try again", r.ID, r.address)
@@ -120,12 +178,13 @@ func (a *Absence) ConfirmOff(ids []string, all bool, now time.Time) (confirmed, 
 
 	for _, r := range off {
 		r.closed = false // the operator may know of a partition that looked like a crash
-		a.noteEnding(ending{ring.Member{ID: r.ID}, now})
+		a.addConfirmation(confirmation{r.subject(), now})
+		a.newEnding = true
 		confirmed = append(confirmed, r.name())
 	}
-	for _, e := range a.ended { // the statement may be repeated, or a peer has been faster
-		if e.Incarnation == 0 && slices.Contains(ids, e.ID) {
-			confirmed = append(confirmed, e.ID)
+	for _, c := range a.confirmations { // the statement may be repeated, or a peer has been faster
+		if !c.subject.earlier && slices.Contains(ids, c.subject.id) {
+			confirmed = append(confirmed, c.subject.id)
 		}
 	}
 

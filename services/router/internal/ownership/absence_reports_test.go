@@ -11,15 +11,6 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-func TestEarlierReleaseLearnsOfTheRoutersThatItWouldAwait(t *testing.T) {
-	f := newFleet("a b c x y z")
-	f.play(t, script{10: "!x", 20: "+x2", 50: "~y", 90: "!z"}, 100)
-	got := f.get("a").absence.report(f.now).GetAbsence()
-	if !slices.Equal(got.GetRouters(), []string{"z"}) || got.GetFleet() != 6 || got.GetAge().GetSeconds() != 10 {
-		t.Errorf("got %v, want only z, which has an edge and no replacement", got)
-	}
-}
-
 // The router has served without b. Its crash can therefore lose messages of topics that move from b to a.
 func TestRouterThatAPeerMissesDoesNotCountAsCrashed(t *testing.T) {
 	f := newFleet("a b x")
@@ -38,5 +29,28 @@ func TestRouterWithHistoriesMakesUpForTheRoundsThatItHasMissed(t *testing.T) {
 		if got := f.play(t, nil, 100); !slices.Equal(got, []int{0}) {
 			t.Errorf("age %v: the rounds are at the seconds %v, want one at once", age, got)
 		}
+	}
+}
+
+func TestRouterRunsTheLastRoundOfAStrangerWhoseExitItHearsFirst(t *testing.T) {
+	f := newFleet("a b")
+	a := f.get("a").absence
+	a.Reported("b", &meshv1.Absence{Ended: []*meshv1.EndedRouter{{Id: "x", Incarnation: 9}}}, f.now)
+
+	for _, second := range []int{1, 20} { // an edge repeats its report
+		f.runUntil(second)
+		a.Learn([]*meshv1.AbsentRouter{{Id: "x", Incarnation: 9}}, f.now)
+	}
+	if got := f.play(t, nil, 200); !slices.Equal(got, []int{1}) {
+		t.Errorf("the rounds are at the seconds %v, want one after the first report", got)
+	}
+}
+
+func TestRouterNeedsNoRoundForItsPredecessorAtTheSameAddress(t *testing.T) {
+	f := newFleet("a")
+	a := f.get("a")
+	a.absence.Learn([]*meshv1.AbsentRouter{{Id: "a", Incarnation: 9, Address: a.GetAddress(), Fleet: 1}}, f.now)
+	if got := f.play(t, nil, 200); len(got) > 0 {
+		t.Errorf("the rounds are at the seconds %v, want none", got)
 	}
 }

@@ -1,13 +1,10 @@
 package ownership
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/skein-mesh/skein/pkg/ring"
 )
 
 const (
@@ -24,7 +21,7 @@ const (
 // EarlierRouters is the name of the merged record for operators.
 const EarlierRouters = "(earlier routers)"
 
-func (r *absentee) name() string { return cmp.Or(r.ID, EarlierRouters) }
+func (r *absentee) name() string { return r.subject().String() }
 
 // Round describes the latest round.
 type Round struct {
@@ -90,13 +87,20 @@ func (a *Absence) runRound(causes []*absentee, now time.Time) {
 }
 
 // merged returns the record that stands for all earlier absences, or nil. Only an operator can end it.
-func (a *Absence) merged() *absentee { return a.find(ring.Member{}) }
+func (a *Absence) merged() *absentee {
+	for _, r := range a.absent {
+		if r.earlier {
+			return r
+		}
+	}
+	return nil
+}
 
 // mergeOldest bounds the number of records.
 func (a *Absence) mergeOldest() {
 	for len(a.absent) > maxReplaced {
 		i := slices.IndexFunc(a.absent, func(r *absentee) bool {
-			return r.ID != "" && r.causesRounds() && (r.fleet == 0 || len(a.absent) > maxAbsent)
+			return !r.earlier && r.causesRounds() && (r.fleet == 0 || len(a.absent) > maxAbsent)
 		})
 		if i < 0 {
 			return
@@ -110,7 +114,7 @@ func (a *Absence) mergeOldest() {
 
 // merge keeps only the time of an absence. Times drift while they are passed on, so a small difference is none.
 func (a *Absence) merge(r *absentee) {
-	next := &absentee{since: r.since, lostAt: r.since, covered: r.covered}
+	next := &absentee{earlier: true, since: r.since, lostAt: r.since, covered: r.covered}
 	if earlier := a.merged(); earlier != nil {
 		if earlier.covered.Before(next.covered) {
 			next.covered = earlier.covered

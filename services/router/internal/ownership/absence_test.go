@@ -142,7 +142,6 @@ func TestSurvivorsCarryOnAnAbsence(t *testing.T) {
 		{"all crash in turn", "a b c x", script{10: "!x", 50: "ka +a", 90: "kb +b", 140: "kc +c"}, endless},
 		{"after the replacement", "a b x", script{10: "!x", 20: "+y", 60: roll + " -y +y2"}, slices.Insert(endless, 0, 20)},
 		{"and the host reboots", "a b x", script{10: "!x", 20: roll, 30: "kx =x"}, []int{30}},
-		{"they are upgraded", "A B x", script{10: "!x", 60: "-A +a -B +b"}, endless},
 		{"only a router has crashed", "a b x", script{10: "kx", 20: roll, 30: "+x"}, nil},
 	})
 }

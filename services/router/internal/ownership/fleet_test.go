@@ -31,10 +31,9 @@ type router struct {
 	absence *Absence
 	standby *Standby
 
-	released bool // it reports absences as 0.14.0 does
-	cutOff   bool // it reaches only the other routers that are cut off
-	reach    Reach
-	ends     []int // the seconds at which its epochs have ended
+	cutOff bool // it reaches only the other routers that are cut off
+	reach  Reach
+	ends   []int // the seconds at which its epochs have ended
 }
 
 // wire passes the reports of one router to another.
@@ -47,9 +46,6 @@ type wire struct {
 
 func (w *wire) Control(m *meshv1.PeerRequest) {
 	if absence := m.GetAbsence(); absence != nil {
-		if w.from.released {
-			absence = &meshv1.Absence{Routers: absence.GetRouters(), Fleet: absence.GetFleet(), Age: absence.GetAge()}
-		}
 		w.to.absence.Reported(w.from.GetId(), absence, w.fleet.now)
 	}
 	if reach := m.GetStoreReach(); reach != nil {
@@ -75,7 +71,7 @@ func (f *fleet) get(id string) *router {
 	return nil
 }
 
-// start lets a router join, and become ready. An id in upper case names a router of 0.14.0.
+// start lets a router join, and become ready.
 func (f *fleet) start(id string) *router {
 	r := f.join(id)
 	f.become(r, meshv1.State_STATE_READY)
@@ -89,7 +85,7 @@ func (f *fleet) join(id string) *router {
 func (f *fleet) joinAt(id, address string) *router {
 	f.started++
 	peers := publish.Peers{}
-	r := &router{members: NewMembers(id, peers), owners: NewOwners(id, peers), released: id == strings.ToUpper(id)}
+	r := &router{members: NewMembers(id, peers), owners: NewOwners(id, peers)}
 	r.Member = &meshv1.Member{Id: id, Incarnation: f.started, Role: meshv1.Role_ROLE_ROUTER, Address: address}
 	r.absence, r.standby = NewAbsence(r.members, r.owners), NewStandby(r.members, r.owners)
 	r.members.Now = func() time.Time { return f.now }

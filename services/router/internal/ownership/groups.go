@@ -140,29 +140,6 @@ func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 	g.judge(now)
 }
 
-// RanBeside reports whether the routers that an edge has lost at a time were another group, and whether this group
-// already ran then. Its clients have missed their messages in that case. After an ordinary restart of all routers, the
-// new ones have started later.
-func (g *Groups) RanBeside(former []*meshv1.Member, lostAt time.Time) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-
-	var routers []ring.Member
-	for _, r := range former {
-		routers = append(routers, ringMember(r))
-	}
-
-	overlap := false
-	for r := range g.met {
-		if slices.Contains(routers, r) {
-			return false
-		}
-		started := time.UnixMilli(int64(r.Incarnation)) //nolint:gosec // an incarnation is a start time
-		overlap = overlap || started.Before(lostAt)
-	}
-	return overlap
-}
-
 // Detached records that the stream of an edge has ended.
 func (g *Groups) Detached(edge string) {
 	g.mu.Lock()

@@ -27,7 +27,7 @@ type AbsentRouter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Id of the router. It is empty in the one entry that stands for all earlier absences.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Incarnation of the process; 0 if it is unknown.
+	// Incarnation of the process.
 	Incarnation uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// Address of its gRPC server.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
@@ -36,7 +36,9 @@ type AbsentRouter struct {
 	// Fleet is the number of ready routers with which it counts as replaced; 0 once it is.
 	Fleet int64 `protobuf:"varint,5,opt,name=fleet,proto3" json:"fleet,omitempty"`
 	// Serving is set if there is a sign that it has clients, such as an edge that vanished with it.
-	Serving       bool `protobuf:"varint,6,opt,name=serving,proto3" json:"serving,omitempty"`
+	Serving bool `protobuf:"varint,6,opt,name=serving,proto3" json:"serving,omitempty"`
+	// Site is set by an edge that has lost the router itself, and is that of the router's hello.
+	Site          string `protobuf:"bytes,7,opt,name=site,proto3" json:"site,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -113,6 +115,13 @@ func (x *AbsentRouter) GetServing() bool {
 	return false
 }
 
+func (x *AbsentRouter) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
 // EndedRouter is a router process that acknowledges no more messages. It overrules each AbsentRouter
 // for that process, however late that arrives.
 type EndedRouter struct {
@@ -179,71 +188,6 @@ func (x *EndedRouter) GetAge() *durationpb.Duration {
 	return nil
 }
 
-// FormerRouters is a group of routers of which an edge has lost all. A group that has run at the same
-// time without meeting them learns from it that its clients may lack their messages.
-type FormerRouters struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Routers has the ids and incarnations of those in their last view.
-	Routers []*Member `protobuf:"bytes,1,rep,name=routers,proto3" json:"routers,omitempty"`
-	// Age is the time since the edge lost the last of them.
-	Age *durationpb.Duration `protobuf:"bytes,2,opt,name=age,proto3" json:"age,omitempty"`
-	// Site is that of their hello.
-	Site          string `protobuf:"bytes,3,opt,name=site,proto3" json:"site,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *FormerRouters) Reset() {
-	*x = FormerRouters{}
-	mi := &file_skein_mesh_v1_absence_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *FormerRouters) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*FormerRouters) ProtoMessage() {}
-
-func (x *FormerRouters) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_absence_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use FormerRouters.ProtoReflect.Descriptor instead.
-func (*FormerRouters) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_absence_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *FormerRouters) GetRouters() []*Member {
-	if x != nil {
-		return x.Routers
-	}
-	return nil
-}
-
-func (x *FormerRouters) GetAge() *durationpb.Duration {
-	if x != nil {
-		return x.Age
-	}
-	return nil
-}
-
-func (x *FormerRouters) GetSite() string {
-	if x != nil {
-		return x.Site
-	}
-	return ""
-}
-
 // Rounds tells an edge about the rounds of refetches at a router.
 type Rounds struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -260,7 +204,7 @@ type Rounds struct {
 
 func (x *Rounds) Reset() {
 	*x = Rounds{}
-	mi := &file_skein_mesh_v1_absence_proto_msgTypes[3]
+	mi := &file_skein_mesh_v1_absence_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -272,7 +216,7 @@ func (x *Rounds) String() string {
 func (*Rounds) ProtoMessage() {}
 
 func (x *Rounds) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_absence_proto_msgTypes[3]
+	mi := &file_skein_mesh_v1_absence_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -285,7 +229,7 @@ func (x *Rounds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rounds.ProtoReflect.Descriptor instead.
 func (*Rounds) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_absence_proto_rawDescGZIP(), []int{3}
+	return file_skein_mesh_v1_absence_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Rounds) GetAbsent() []*AbsentRouter {
@@ -313,22 +257,19 @@ var File_skein_mesh_v1_absence_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_absence_proto_rawDesc = "" +
 	"\n" +
-	"\x1bskein/mesh/v1/absence.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18skein/mesh/v1/view.proto\"\xb7\x01\n" +
+	"\x1bskein/mesh/v1/absence.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\"\xcb\x01\n" +
 	"\fAbsentRouter\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12+\n" +
 	"\x03age\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
 	"\x05fleet\x18\x05 \x01(\x03R\x05fleet\x12\x18\n" +
-	"\aserving\x18\x06 \x01(\bR\aserving\"l\n" +
+	"\aserving\x18\x06 \x01(\bR\aserving\x12\x12\n" +
+	"\x04site\x18\a \x01(\tR\x04site\"l\n" +
 	"\vEndedRouter\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
-	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\x81\x01\n" +
-	"\rFormerRouters\x12/\n" +
-	"\arouters\x18\x01 \x03(\v2\x15.skein.mesh.v1.MemberR\arouters\x12+\n" +
-	"\x03age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x12\n" +
-	"\x04site\x18\x03 \x01(\tR\x04site\"\x80\x01\n" +
+	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\x80\x01\n" +
 	"\x06Rounds\x123\n" +
 	"\x06absent\x18\x01 \x03(\v2\x1b.skein.mesh.v1.AbsentRouterR\x06absent\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12+\n" +
@@ -346,27 +287,23 @@ func file_skein_mesh_v1_absence_proto_rawDescGZIP() []byte {
 	return file_skein_mesh_v1_absence_proto_rawDescData
 }
 
-var file_skein_mesh_v1_absence_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_skein_mesh_v1_absence_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_skein_mesh_v1_absence_proto_goTypes = []any{
 	(*AbsentRouter)(nil),        // 0: skein.mesh.v1.AbsentRouter
 	(*EndedRouter)(nil),         // 1: skein.mesh.v1.EndedRouter
-	(*FormerRouters)(nil),       // 2: skein.mesh.v1.FormerRouters
-	(*Rounds)(nil),              // 3: skein.mesh.v1.Rounds
-	(*durationpb.Duration)(nil), // 4: google.protobuf.Duration
-	(*Member)(nil),              // 5: skein.mesh.v1.Member
+	(*Rounds)(nil),              // 2: skein.mesh.v1.Rounds
+	(*durationpb.Duration)(nil), // 3: google.protobuf.Duration
 }
 var file_skein_mesh_v1_absence_proto_depIdxs = []int32{
-	4, // 0: skein.mesh.v1.AbsentRouter.age:type_name -> google.protobuf.Duration
-	4, // 1: skein.mesh.v1.EndedRouter.age:type_name -> google.protobuf.Duration
-	5, // 2: skein.mesh.v1.FormerRouters.routers:type_name -> skein.mesh.v1.Member
-	4, // 3: skein.mesh.v1.FormerRouters.age:type_name -> google.protobuf.Duration
-	0, // 4: skein.mesh.v1.Rounds.absent:type_name -> skein.mesh.v1.AbsentRouter
-	4, // 5: skein.mesh.v1.Rounds.age:type_name -> google.protobuf.Duration
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	3, // 0: skein.mesh.v1.AbsentRouter.age:type_name -> google.protobuf.Duration
+	3, // 1: skein.mesh.v1.EndedRouter.age:type_name -> google.protobuf.Duration
+	0, // 2: skein.mesh.v1.Rounds.absent:type_name -> skein.mesh.v1.AbsentRouter
+	3, // 3: skein.mesh.v1.Rounds.age:type_name -> google.protobuf.Duration
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_absence_proto_init() }
@@ -374,14 +311,13 @@ func file_skein_mesh_v1_absence_proto_init() {
 	if File_skein_mesh_v1_absence_proto != nil {
 		return
 	}
-	file_skein_mesh_v1_view_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_absence_proto_rawDesc), len(file_skein_mesh_v1_absence_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -11,7 +11,7 @@ import (
 	v1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	_ "google.golang.org/protobuf/types/known/durationpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -327,14 +327,13 @@ type AttachRequest struct {
 	Received uint64 `protobuf:"varint,7,opt,name=received,proto3" json:"received,omitempty"`
 	// Overrides are sent with the next heartbeat after the edge has learned them.
 	Overrides *v1.Overrides `protobuf:"bytes,8,opt,name=overrides,proto3" json:"overrides,omitempty"`
-	// Absent is sent with the hello of a regular stream. It repeats what other routers have reported,
-	// so that an absence outlives the routers that noticed it.
+	// Absent has the routers that the edge has lost, and repeats what other routers have reported, so
+	// that an absence outlives the routers that noticed it. It is sent with the hello of a regular
+	// stream, and with the next heartbeat after the edge has lost all routers of a view.
 	Absent []*AbsentRouter `protobuf:"bytes,9,rep,name=absent,proto3" json:"absent,omitempty"`
 	// Rivals is sent with each heartbeat. It has the routers that this edge hears, and that own topics
 	// in a view without the receiver.
-	Rivals []*Member `protobuf:"bytes,10,rep,name=rivals,proto3" json:"rivals,omitempty"`
-	// Former is sent with the next heartbeat of each regular stream after the edge has lost these routers.
-	Former        *FormerRouters `protobuf:"bytes,11,opt,name=former,proto3" json:"former,omitempty"`
+	Rivals        []*Member `protobuf:"bytes,10,rep,name=rivals,proto3" json:"rivals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,13 +434,6 @@ func (x *AttachRequest) GetAbsent() []*AbsentRouter {
 func (x *AttachRequest) GetRivals() []*Member {
 	if x != nil {
 		return x.Rivals
-	}
-	return nil
-}
-
-func (x *AttachRequest) GetFormer() *FormerRouters {
-	if x != nil {
-		return x.Former
 	}
 	return nil
 }
@@ -1216,18 +1208,9 @@ func (x *StoreReach) GetPercent() uint32 {
 }
 
 // Absence names routers that have left the view without a handover, and may still
-// acknowledge messages. Routers of 0.14.0 use only the first four fields, and later ones read these
-// only from such a router.
+// acknowledge messages.
 type Absence struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Routers are their ids.
-	Routers []string `protobuf:"bytes,1,rep,name=routers,proto3" json:"routers,omitempty"`
-	// Fleet is the number of ready routers with which they count as replaced.
-	Fleet int64 `protobuf:"varint,2,opt,name=fleet,proto3" json:"fleet,omitempty"`
-	// Age is the time since the latest one left the view.
-	Age *durationpb.Duration `protobuf:"bytes,3,opt,name=age,proto3" json:"age,omitempty"`
-	// Updated is always set. Only 0.14.0 reads it.
-	Updated bool `protobuf:"varint,4,opt,name=updated,proto3" json:"updated,omitempty"`
 	// Absent has all routers because of which the sender runs rounds of refetches.
 	Absent []*AbsentRouter `protobuf:"bytes,5,rep,name=absent,proto3" json:"absent,omitempty"`
 	// Ended has the latest routers of which the sender knows that they have ended.
@@ -1264,34 +1247,6 @@ func (x *Absence) ProtoReflect() protoreflect.Message {
 // Deprecated: Use Absence.ProtoReflect.Descriptor instead.
 func (*Absence) Descriptor() ([]byte, []int) {
 	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *Absence) GetRouters() []string {
-	if x != nil {
-		return x.Routers
-	}
-	return nil
-}
-
-func (x *Absence) GetFleet() int64 {
-	if x != nil {
-		return x.Fleet
-	}
-	return 0
-}
-
-func (x *Absence) GetAge() *durationpb.Duration {
-	if x != nil {
-		return x.Age
-	}
-	return nil
-}
-
-func (x *Absence) GetUpdated() bool {
-	if x != nil {
-		return x.Updated
-	}
-	return false
 }
 
 func (x *Absence) GetAbsent() []*AbsentRouter {
@@ -3056,7 +3011,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
 	"\bPosition\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\x86\x04\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xde\x03\n" +
 	"\rAttachRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x123\n" +
 	"\binterest\x18\x02 \x03(\v2\x17.skein.mesh.v1.InterestR\binterest\x124\n" +
@@ -3068,8 +3023,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\toverrides\x18\b \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\x123\n" +
 	"\x06absent\x18\t \x03(\v2\x1b.skein.mesh.v1.AbsentRouterR\x06absent\x12-\n" +
 	"\x06rivals\x18\n" +
-	" \x03(\v2\x15.skein.mesh.v1.MemberR\x06rivals\x124\n" +
-	"\x06former\x18\v \x01(\v2\x1c.skein.mesh.v1.FormerRoutersR\x06former\"\xc2\x01\n" +
+	" \x03(\v2\x15.skein.mesh.v1.MemberR\x06rivalsJ\x04\b\v\x10\fR\x06former\"\xc2\x01\n" +
 	"\bInterest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\x04R\x04view\x12\x14\n" +
@@ -3139,14 +3093,10 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\fedge_changes\x18\x12 \x03(\v2\x19.skein.mesh.v1.EdgeChangeR\vedgeChangesJ\x04\b\x04\x10\x05R\tinterests\"&\n" +
 	"\n" +
 	"StoreReach\x12\x18\n" +
-	"\apercent\x18\x01 \x01(\rR\apercent\"\xe7\x01\n" +
-	"\aAbsence\x12\x18\n" +
-	"\arouters\x18\x01 \x03(\tR\arouters\x12\x14\n" +
-	"\x05fleet\x18\x02 \x01(\x03R\x05fleet\x12+\n" +
-	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x18\n" +
-	"\aupdated\x18\x04 \x01(\bR\aupdated\x123\n" +
+	"\apercent\x18\x01 \x01(\rR\apercent\"\x94\x01\n" +
+	"\aAbsence\x123\n" +
 	"\x06absent\x18\x05 \x03(\v2\x1b.skein.mesh.v1.AbsentRouterR\x06absent\x120\n" +
-	"\x05ended\x18\x06 \x03(\v2\x1a.skein.mesh.v1.EndedRouterR\x05ended\"\xf9\x01\n" +
+	"\x05ended\x18\x06 \x03(\v2\x1a.skein.mesh.v1.EndedRouterR\x05endedJ\x04\b\x01\x10\x05R\aroutersR\x05fleetR\x03ageR\aupdated\"\xf9\x01\n" +
 	"\vHistoryNote\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x125\n" +
 	"\x06wanted\x18\x02 \x01(\v2\x1b.skein.mesh.v1.HistoryQueryH\x00R\x06wanted\x12\x18\n" +
@@ -3328,22 +3278,20 @@ var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(*v1.Overrides)(nil),        // 32: skein.fleet.v1.Overrides
 	(*AbsentRouter)(nil),        // 33: skein.mesh.v1.AbsentRouter
 	(*Member)(nil),              // 34: skein.mesh.v1.Member
-	(*FormerRouters)(nil),       // 35: skein.mesh.v1.FormerRouters
-	(*Broadcast)(nil),           // 36: skein.mesh.v1.Broadcast
-	(*View)(nil),                // 37: skein.mesh.v1.View
-	(*Rounds)(nil),              // 38: skein.mesh.v1.Rounds
-	(*durationpb.Duration)(nil), // 39: google.protobuf.Duration
-	(*EndedRouter)(nil),         // 40: skein.mesh.v1.EndedRouter
-	(*Inspect)(nil),             // 41: skein.mesh.v1.Inspect
-	(*SetLogLevel)(nil),         // 42: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),         // 43: skein.mesh.v1.SetSampling
-	(*Reload)(nil),              // 44: skein.mesh.v1.Reload
-	(*Inspected)(nil),           // 45: skein.mesh.v1.Inspected
-	(*v11.NodeInfo)(nil),        // 46: skein.admin.v1.NodeInfo
-	(*v11.LogLevel)(nil),        // 47: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),         // 48: skein.mesh.v1.SamplingSet
-	(*v11.ReloadResult)(nil),    // 49: skein.admin.v1.ReloadResult
-	(*Connection)(nil),          // 50: skein.mesh.v1.Connection
+	(*Broadcast)(nil),           // 35: skein.mesh.v1.Broadcast
+	(*View)(nil),                // 36: skein.mesh.v1.View
+	(*Rounds)(nil),              // 37: skein.mesh.v1.Rounds
+	(*EndedRouter)(nil),         // 38: skein.mesh.v1.EndedRouter
+	(*Inspect)(nil),             // 39: skein.mesh.v1.Inspect
+	(*SetLogLevel)(nil),         // 40: skein.mesh.v1.SetLogLevel
+	(*SetSampling)(nil),         // 41: skein.mesh.v1.SetSampling
+	(*Reload)(nil),              // 42: skein.mesh.v1.Reload
+	(*Inspected)(nil),           // 43: skein.mesh.v1.Inspected
+	(*v11.NodeInfo)(nil),        // 44: skein.admin.v1.NodeInfo
+	(*v11.LogLevel)(nil),        // 45: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),         // 46: skein.mesh.v1.SamplingSet
+	(*v11.ReloadResult)(nil),    // 47: skein.admin.v1.ReloadResult
+	(*Connection)(nil),          // 48: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
@@ -3355,71 +3303,69 @@ var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	32, // 6: skein.mesh.v1.AttachRequest.overrides:type_name -> skein.fleet.v1.Overrides
 	33, // 7: skein.mesh.v1.AttachRequest.absent:type_name -> skein.mesh.v1.AbsentRouter
 	34, // 8: skein.mesh.v1.AttachRequest.rivals:type_name -> skein.mesh.v1.Member
-	35, // 9: skein.mesh.v1.AttachRequest.former:type_name -> skein.mesh.v1.FormerRouters
-	36, // 10: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
-	0,  // 11: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
-	1,  // 12: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
-	37, // 13: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
-	36, // 14: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
-	7,  // 15: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	9,  // 16: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
-	25, // 17: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
-	3,  // 18: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
-	32, // 19: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
-	38, // 20: skein.mesh.v1.AttachResponse.rounds:type_name -> skein.mesh.v1.Rounds
-	1,  // 21: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
-	20, // 22: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
-	21, // 23: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
-	6,  // 24: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
-	36, // 25: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
-	14, // 26: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
-	16, // 27: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
-	17, // 28: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
-	13, // 29: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
-	12, // 30: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
-	11, // 31: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
-	22, // 32: skein.mesh.v1.PeerRequest.edge_changes:type_name -> skein.mesh.v1.EdgeChange
-	39, // 33: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
-	33, // 34: skein.mesh.v1.Absence.absent:type_name -> skein.mesh.v1.AbsentRouter
-	40, // 35: skein.mesh.v1.Absence.ended:type_name -> skein.mesh.v1.EndedRouter
-	17, // 36: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
-	15, // 37: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
-	36, // 38: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
-	36, // 39: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
-	1,  // 40: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
-	23, // 41: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
-	1,  // 42: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
-	1,  // 43: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
-	7,  // 44: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	27, // 45: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
-	29, // 46: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
-	41, // 47: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
-	42, // 48: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
-	43, // 49: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	44, // 50: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
-	28, // 51: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	31, // 52: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	45, // 53: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	46, // 54: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	47, // 55: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	48, // 56: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	49, // 57: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
-	50, // 58: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	30, // 59: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	30, // 60: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	4,  // 61: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	10, // 62: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	29, // 63: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	18, // 64: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	8,  // 65: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	24, // 66: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	31, // 67: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	19, // 68: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	65, // [65:69] is the sub-list for method output_type
-	61, // [61:65] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	35, // 9: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
+	0,  // 10: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
+	1,  // 11: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
+	36, // 12: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
+	35, // 13: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
+	7,  // 14: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	9,  // 15: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
+	25, // 16: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
+	3,  // 17: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
+	32, // 18: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
+	37, // 19: skein.mesh.v1.AttachResponse.rounds:type_name -> skein.mesh.v1.Rounds
+	1,  // 20: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
+	20, // 21: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
+	21, // 22: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
+	6,  // 23: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
+	35, // 24: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
+	14, // 25: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
+	16, // 26: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
+	17, // 27: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
+	13, // 28: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
+	12, // 29: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
+	11, // 30: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
+	22, // 31: skein.mesh.v1.PeerRequest.edge_changes:type_name -> skein.mesh.v1.EdgeChange
+	33, // 32: skein.mesh.v1.Absence.absent:type_name -> skein.mesh.v1.AbsentRouter
+	38, // 33: skein.mesh.v1.Absence.ended:type_name -> skein.mesh.v1.EndedRouter
+	17, // 34: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
+	15, // 35: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
+	35, // 36: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
+	35, // 37: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
+	1,  // 38: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
+	23, // 39: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
+	1,  // 40: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
+	1,  // 41: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
+	7,  // 42: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	27, // 43: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
+	29, // 44: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
+	39, // 45: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
+	40, // 46: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
+	41, // 47: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
+	42, // 48: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
+	28, // 49: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	31, // 50: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	43, // 51: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	44, // 52: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	45, // 53: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	46, // 54: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	47, // 55: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
+	48, // 56: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	30, // 57: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	30, // 58: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 59: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	10, // 60: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	29, // 61: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	18, // 62: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	8,  // 63: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	24, // 64: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	31, // 65: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	19, // 66: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	63, // [63:67] is the sub-list for method output_type
+	59, // [59:63] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }
