@@ -81,6 +81,7 @@ var (
 	HistoryStoreShared = fault("history-store-shared", trouble, 0, "redis.md#several-fleets-on-one-server")
 	HistoryStoreEvicts = fault("history-store-evicts", notice, 0, "redis.md#memory-and-load")
 	HistoryWaitLow     = fault("history-wait-low", notice, 0, "redis.md#replicas")
+	SearchRefused      = fault("history-search-refused", trouble, 0, "reference/reloading.md#histories")
 	RouterStandby      = fault("router-standby", notice, 0, "reference/rare-failures.md#some-routers-cannot-reach-redis")
 	SiteCutOff         = fault("site-cut-off", trouble, 0, "skeinsitecutoff")
 	SiteNameReused     = fault("site-name-reused", trouble, 5*time.Second, "sites.md")

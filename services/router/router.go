@@ -295,6 +295,9 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	if deps.store != nil {
 		process.AddFindings(func() []*adminv1.Finding { return history.Findings(deps.store) })
 	}
+	if deps.keeper != nil {
+		process.AddFindings(deps.keeper.Findings)
+	}
 	return process
 }
 

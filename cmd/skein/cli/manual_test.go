@@ -115,6 +115,7 @@ func allFlags(cmd *cobra.Command) string {
 
 // notOptions are names in the guides that have the form of an option.
 const notOptions = `
+history-search-refused
 replica-priority cluster-require-full-coverage history-wait-low history-store-evicts shutdown-sessions text-delta
 	join_unauthorized keys_full logged_out push_denied connect-src
 tls_server_name tls_verify client_max_body_size proxy_ssl_name proxy_ssl_trusted_certificate proxy_ssl_verify

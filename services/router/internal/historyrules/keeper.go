@@ -28,9 +28,8 @@ const (
 	renewInterval = time.Minute
 	// readWait is the maximum time for which a read waits until its history is safe.
 	readWait = time.Second
-	// maxRefusals is the number of failed attempts in a row that no outage explains. They take over 8 s, and a store
-	// notices an outage within 5 s.
-	maxRefusals = 12
+	// retryInterval is the maximum time between two attempts to check the histories.
+	retryInterval = 5 * time.Second
 )
 
 var errUnchecked = errors.New("this router is still looking for histories that were off; try again")
@@ -62,6 +61,7 @@ type Keeper struct {
 	entries   []string         // the record at the start of this router
 	earlier   []*namespace.Set // those of its entries that differ from the rules of this router
 	checked   chan struct{}    // closed when all histories are safe
+	refusal   refusal
 }
 
 // New returns a keeper for the routers of a site. Its histories can be read once [Keeper.Keep] runs.
@@ -80,14 +80,14 @@ func (k *Keeper) Read(
 	ctx context.Context, topic string, limits namespace.History, req *meshv1.ReadHistoryRequest,
 ) (*meshv1.ReadHistoryResponse, error) {
 	if !isClosed(k.checked) {
-		if err := k.awaitCheck(ctx, topic); err != nil {
+		if err := k.awaitCheck(ctx, topic, limits); err != nil {
 			return nil, err
 		}
 	}
 	return k.Store.Read(ctx, topic, limits, req)
 }
 
-func (k *Keeper) awaitCheck(ctx context.Context, topic string) error {
+func (k *Keeper) awaitCheck(ctx context.Context, topic string, limits namespace.History) error {
 	storeIsDown := k.Attempted() && !isClosed(k.loaded) && k.Problem() != ""
 	if storeIsDown {
 		return errors.New(k.Problem())
@@ -95,11 +95,20 @@ func (k *Keeper) awaitCheck(ctx context.Context, topic string) error {
 
 	ctx, cancel := context.WithTimeout(ctx, readWait)
 	defer cancel()
+
+	// If the store refuses even the record, any history may have been off.
+	if !isClosed(k.loaded) && k.refusal.lasts() {
+		return k.refusal.end(ctx, k.Store, topic, limits)
+	}
 	if !wait.For(ctx, k.loaded) {
 		return errUnchecked
 	}
 
-	if k.wasOff(topic) && !wait.For(ctx, k.checked) {
+	switch {
+	case !k.wasOff(topic):
+	case k.refusal.active():
+		return k.refusal.end(ctx, k.Store, topic, limits)
+	case !wait.For(ctx, k.checked):
 		return errUnchecked
 	}
 	return nil
@@ -117,46 +126,54 @@ func (k *Keeper) wasOn(topic string) bool {
 
 // Keep checks the histories, and then keeps the record current until ctx ends.
 func (k *Keeper) Keep(ctx context.Context, r Router) {
-	safe := k.check(ctx, r)
-	if !wait.For(ctx, r.Started) {
-		return
+	var running sync.WaitGroup
+	defer running.Wait()
+
+	// The check can last for long, and a reload must be recorded meanwhile.
+	running.Go(func() { k.check(ctx, r) })
+	for _, step := range []<-chan struct{}{k.attempted, k.loaded, r.Started} {
+		if !wait.For(ctx, step) {
+			return
+		}
 	}
 
-	var cleaning sync.WaitGroup
-	defer cleaning.Wait()
-	cleaning.Go(func() { k.endRemoved(ctx, r) })
-	k.maintain(ctx, r, safe)
+	running.Go(func() { k.endRemoved(ctx, r) })
+	k.maintain(ctx, r)
 }
 
-// check ends the cursors of the histories that were off, and reports whether it did. It outlasts an outage of the
-// store. It gives up if a healthy store refuses, because these histories could otherwise never be read.
-func (k *Keeper) check(ctx context.Context, r Router) (safe bool) {
+// check ends the cursors of the histories that were off. It tries until that has succeeded, or ctx ends.
+func (k *Keeper) check(ctx context.Context, r Router) {
 	endAttempt := sync.OnceFunc(func() { close(k.attempted) })
 	defer endAttempt()
 
-	backoff := wait.Backoff{First: 100 * time.Millisecond, Max: time.Second}
-	for refusals := 0; ; {
+	backoff := wait.Backoff{First: 100 * time.Millisecond}
+	for {
 		err := k.endGained(ctx, r.Topics())
 		if err == nil {
-			close(k.checked)
-			return true
+			break
 		}
 
-		refusals++
-		if k.Problem() != "" { // the store logs its outages itself
-			refusals = 0
+		backoff.Max = retryInterval
+		if k.Problem() != "" { // the store reports its outages itself, and reads wait for their end
+			err = nil
+			backoff.Max = readWait
 		}
-		if refusals == maxRefusals {
-			k.log.ErrorContext(ctx, "cannot invalidate histories that were off, their clients may miss messages; "+
-				"fix the error, and restart this router", "error", err)
-			close(k.checked)
-			return false
+		lasts := k.refusal.note(err, time.Now())
+		if lasts && ctx.Err() == nil {
+			k.log.ErrorContext(ctx, "cannot search for histories that were off, so their clients do not recover; "+
+				"fix the error, such as an ACL without +scan", "error", err)
 		}
 
 		endAttempt()
 		if !wait.Sleep(ctx, backoff.Next()) {
-			return false
+			return
 		}
+	}
+
+	close(k.checked)
+	wasReported := k.refusal.finish()
+	if wasReported {
+		k.log.InfoContext(ctx, "search for histories that were off has succeeded")
 	}
 }
 
@@ -178,7 +195,16 @@ func (k *Keeper) endGained(ctx context.Context, own *namespace.Set) error {
 		return nil
 	}
 
-	gained := func(topic string) bool { return own.History(topic) != nil && k.wasOff(topic) }
+	// If only one server of a cluster refuses, each attempt would end the cursors on the others again.
+	if k.refusal.active() {
+		if err := k.Invalidate(ctx, func(string) bool { return false }); err != nil {
+			return err
+		}
+	}
+
+	gained := func(topic string) bool {
+		return own.History(topic) != nil && k.wasOff(topic) && !k.refusal.hasEnded(topic)
+	}
 	if err := k.Invalidate(ctx, gained); err != nil {
 		return err
 	}
@@ -204,18 +230,19 @@ func (k *Keeper) write(ctx context.Context, own *namespace.Set, entries []string
 type situation struct {
 	own        *namespace.Set
 	agreed     bool
+	checked    bool
 	generation uint64 // changes when the store may have lost data
 }
 
 // maintain records the rules of this router after each change. A router that starts with other rules removes this
 // entry, so it is written again when that router has gone. Once all routers agree, the other entries are obsolete:
 // their routers have reloaded, or have reported their messages.
-func (k *Keeper) maintain(ctx context.Context, r Router, safe bool) {
+func (k *Keeper) maintain(ctx context.Context, r Router) {
 	var recorded situation
 	var due time.Time
 	backoff := wait.Backoff{First: watchInterval, Max: renewInterval}
 	for now := range wait.Ticks(ctx, watchInterval) {
-		current := situation{r.Topics(), r.Agreed(), k.Generation()}
+		current := situation{r.Topics(), r.Agreed(), isClosed(k.checked), k.Generation()}
 		if current == recorded && now.Before(due) {
 			continue
 		}
@@ -229,7 +256,7 @@ func (k *Keeper) maintain(ctx context.Context, r Router, safe bool) {
 
 		entries, err := k.Rules(ctx, k.site)
 		if err == nil {
-			err = k.write(ctx, current.own, entries, current.agreed && safe)
+			err = k.write(ctx, current.own, entries, current.agreed && current.checked)
 		}
 		if err == nil {
 			backoff.Failures = 0
@@ -244,7 +271,7 @@ func (k *Keeper) maintain(ctx context.Context, r Router, safe bool) {
 }
 
 // endRemoved ends the cursors of the topics that have lost their history with the start of this router. The history
-// may return without a look at the record: by a reload in a fleet with sites, or with release 0.14.0.
+// may return without a look at the record, by a reload in a fleet with sites.
 func (k *Keeper) endRemoved(ctx context.Context, r Router) {
 	unchanged := len(k.entries) > 0 && len(k.earlier) == 0
 	if unchanged {

@@ -30,6 +30,27 @@ type slowStore struct {
 
 	mu      sync.Mutex
 	entries []string
+	gaps    []string // the topics of the appends and of the searches' matches
+}
+
+func (s *slowStore) Append(
+	topic string, _ namespace.History, _ []*meshv1.Publish, done func([]history.Appended, error),
+) {
+	s.leaveGap(topic)
+	go done(nil, nil)
+}
+
+func (s *slowStore) leaveGap(topic string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.gaps = append(s.gaps, topic)
+}
+
+func (s *slowStore) takeGaps() (gaps []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gaps, s.gaps = s.gaps, nil
+	return gaps
 }
 
 func (*slowStore) Problem() string    { return "" }
@@ -55,9 +76,14 @@ func (s *slowStore) ChangeRules(_ context.Context, _, add string, remove []strin
 	return nil
 }
 
-func (s *slowStore) Invalidate(ctx context.Context, _ func(string) bool) error {
+func (s *slowStore) Invalidate(ctx context.Context, match func(string) bool) error {
 	select {
 	case err := <-s.results:
+		for _, topic := range []string{"news:1", "room:1", "room:2"} { // a server that fails comes after these
+			if match(topic) {
+				s.leaveGap(topic)
+			}
+		}
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
@@ -65,7 +91,7 @@ func (s *slowStore) Invalidate(ctx context.Context, _ func(string) bool) error {
 }
 
 // afterAGap runs f while a router with a history for rooms searches a store in which that history was off.
-func afterAGap(t *testing.T, f func(t *testing.T, s *slowStore, read func(topic string) error)) (log string) {
+func afterAGap(t *testing.T, f func(t *testing.T, s *slowStore, k *Keeper)) (log string) {
 	t.Helper()
 	var lines strings.Builder
 	testkit.Bubble(t, func(t *testing.T) {
@@ -78,17 +104,20 @@ func afterAGap(t *testing.T, f func(t *testing.T, s *slowStore, read func(topic 
 		})
 		synctest.Wait()
 
-		f(t, s, func(topic string) error {
-			_, err := k.Read(t.Context(), topic, namespace.History{}, nil)
-			return err
-		})
+		f(t, s, k)
 	})
 	return lines.String()
 }
 
+func read(t *testing.T, k *Keeper, topic string) error {
+	t.Helper()
+	_, err := k.Read(t.Context(), topic, namespace.History{}, nil)
+	return err
+}
+
 func TestOnlyHistoriesThatWereOffWaitForTheSearch(t *testing.T) {
-	afterAGap(t, func(t *testing.T, s *slowStore, read func(string) error) {
-		if news, room := read("news:1"), read("room:1"); news != nil || !errors.Is(room, errUnchecked) {
+	afterAGap(t, func(t *testing.T, s *slowStore, k *Keeper) {
+		if news, room := read(t, k, "news:1"), read(t, k, "room:1"); news != nil || !errors.Is(room, errUnchecked) {
 			t.Errorf("during the search, got %v for news and %v for a room", news, room)
 		}
 		if got, _ := s.Rules(t.Context(), ""); !slices.Equal(got, []string{roomsOff, roomsOn}) {
@@ -96,7 +125,7 @@ func TestOnlyHistoriesThatWereOffWaitForTheSearch(t *testing.T) {
 		}
 
 		s.results <- nil
-		if err := read("room:1"); err != nil {
+		if err := read(t, k, "room:1"); err != nil {
 			t.Error(err)
 		}
 		if got, _ := s.Rules(t.Context(), ""); !slices.Equal(got, []string{roomsOn}) {
@@ -105,22 +134,36 @@ func TestOnlyHistoriesThatWereOffWaitForTheSearch(t *testing.T) {
 	})
 }
 
-func TestStoreThatRefusesSearchesStaysUsable(t *testing.T) {
-	log := afterAGap(t, func(t *testing.T, s *slowStore, read func(string) error) {
-		for range maxRefusals {
+func TestRefusedSearchEndsEachAffectedHistoryAtItsFirstRead(t *testing.T) {
+	log := afterAGap(t, func(t *testing.T, s *slowStore, k *Keeper) {
+		s.results <- errors.New("NOPERM")
+		synctest.Wait()
+		s.takeGaps()
+		for range 100 {
 			s.results <- errors.New("NOPERM")
 		}
-		time.Sleep(2 * renewInterval) // virtual time
 
-		if err := read("room:1"); err != nil {
+		if err := errors.Join(read(t, k, "news:1"), read(t, k, "room:1"), read(t, k, "room:1")); err != nil {
 			t.Error(err)
+		}
+		if got := s.takeGaps(); !slices.Equal(got, []string{"room:1"}) {
+			t.Errorf("the gaps are in %v, want one in the room that was read", got)
 		}
 		if got, _ := s.Rules(t.Context(), ""); !slices.Contains(got, roomsOff) {
 			t.Errorf("the next router would not search again: %v", got)
 		}
+		if got := k.Findings(); len(got) != 1 || !strings.Contains(got[0].String(), "NOPERM") {
+			t.Errorf("the findings are %v, want the refusal", got)
+		}
+
+		close(s.results)
+		time.Sleep(2 * retryInterval) // virtual time
+		if gaps, findings := s.takeGaps(), k.Findings(); !slices.Equal(gaps, []string{"room:2"}) || len(findings) > 0 {
+			t.Errorf("after the repair, got gaps in %v and the findings %v; want room:2 and none", gaps, findings)
+		}
 	})
 
-	if !strings.Contains(log, "cannot invalidate histories that were off") || !strings.Contains(log, "NOPERM") {
-		t.Errorf("the log does not report the refusal:\n%s", log)
+	if strings.Count(log, "cannot search for histories that were off") != 1 || !strings.Contains(log, "NOPERM") {
+		t.Errorf("the log does not report the refusal once:\n%s", log)
 	}
 }
