@@ -154,6 +154,9 @@ var (
 	// Real changes of some users' rights look the same.
 	ClaimChanges = note("claim-changes", notice, 0, "tokens.md#claims-that-change-with-every-token")
 
+	// A tab that stays open after a logout does the same.
+	TokenNotRenewed = note("token-not-renewed", notice, 0, "tokens.md#token-expiry-and-refresh").newSinceLastRelease()
+
 	// Only some users may have the claim, and none of them has come yet.
 	ClaimMissing = note("claim-missing", notice, 0, "troubleshooting.md#a-claim-is-missing")
 

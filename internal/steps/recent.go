@@ -30,6 +30,7 @@ type Recent struct {
 	broadcasts Counter
 	needed     Claims
 	renewals   renewals
+	expired    expiredTokens
 	limits     [allLimits]reached
 
 	mu      sync.Mutex // guards the fields below

@@ -32,7 +32,7 @@ const (
 	unknownKey           // no key has its id, or none fits its algorithm
 	badSignature
 	expired
-	notYet       // nbf or iat is in the future
+	notYet       // nbf is in the future
 	wrongParty   // iss or aud does not match the configuration
 	badClaims    // a claim has the wrong type, or a required claim is missing
 	undecided    // the key could not be fetched
@@ -101,7 +101,7 @@ type rules struct {
 func newRules(c Config) rules {
 	options := []jwt.ParserOption{
 		jwt.WithValidMethods(slices.Concat(methodsHMAC(), methodsRSA(), []string{"ES256", "ES384", "ES512"}, methodsEd25519())),
-		jwt.WithLeeway(c.Leeway), jwt.WithIssuedAt(), jwt.WithStrictDecoding(),
+		jwt.WithLeeway(c.Leeway), jwt.WithStrictDecoding(),
 	}
 	if c.Issuer != "" {
 		options = append(options, jwt.WithIssuer(c.Issuer))
@@ -136,11 +136,6 @@ func (c *claims) UnmarshalJSON(text []byte) error {
 	// token only if the configuration requires it.
 	_ = unmarshalIfGiven(known["iss"], &c.Issuer)
 	_ = unmarshalIfGiven(known["aud"], &c.Audience)
-	issuedAtErr := unmarshalIfGiven(known["iat"], &c.IssuedAt)
-	inMilliseconds := c.IssuedAt != nil && c.IssuedAt.Year() > 9999
-	if issuedAtErr != nil || inMilliseconds {
-		c.IssuedAt = nil
-	}
 
 	return errors.Join(unmarshalIfGiven(known["exp"], &c.ExpiresAt), unmarshalIfGiven(known["nbf"], &c.NotBefore))
 }
@@ -199,6 +194,9 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 		if noKeyFits && lookup.missing() {
 			return decision{outcome: o, detail: err}, moreKeys
 		}
+		if o == notYet {
+			err = r.explainNotYet(err, c)
+		}
 		if o == expired || o == notYet || o == wrongParty { // package jwt checks the signature first
 			err = r.withUser(err, c)
 		}
@@ -214,6 +212,13 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 	}
 	g.Proof = keys.proofs[lookup.key]
 	return decision{outcome: accepted, grant: g}, nothing
+}
+
+// explainNotYet adds the likely cause to the error of a token whose claim nbf is in the future.
+func (r rules) explainNotYet(err error, c *claims) error {
+	ahead := time.Until(c.NotBefore.Time).Round(time.Second)
+	return fmt.Errorf("%w: nbf is %s ahead of this clock, and token_leeway allows %s; "+
+		"synchronize the clocks of the issuer and of Skein, or raise token_leeway", err, ahead, r.leeway)
 }
 
 // withUser adds the user of signed claims to an error.
@@ -286,7 +291,7 @@ func outcomeOf(err error, keyRequested bool) outcome {
 		return badSignature
 	case errors.Is(err, jwt.ErrTokenInvalidIssuer), errors.Is(err, jwt.ErrTokenInvalidAudience):
 		return wrongParty
-	case errors.Is(err, jwt.ErrTokenNotValidYet), errors.Is(err, jwt.ErrTokenUsedBeforeIssued):
+	case errors.Is(err, jwt.ErrTokenNotValidYet):
 		return notYet
 	case errors.Is(err, jwt.ErrTokenExpired):
 		return expired

@@ -98,6 +98,19 @@ func TestInvalidTokens(t *testing.T) {
 	}
 }
 
+func TestATokenFromTheFutureNamesTheClocks(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		p := pairs()["HS256"]
+		token := p.sign(t, "", map[string]any{"nbf": time.Now().Unix() + 90})
+		v, _ := newRules(Default()).check(token, set(t, p.public), anyTime)
+
+		const want = "nbf is 1m30s ahead of this clock, and token_leeway allows 5s"
+		if got := fmt.Sprint(v.err()); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %q", got, want)
+		}
+	})
+}
+
 func TestClaims(t *testing.T) {
 	strict := config(func(c *Config) { c.Issuer, c.Audience, c.RequireExpiry = "us", []string{"chat", "game"}, true })
 	testkit.Bubble(t, func(t *testing.T) {
@@ -119,7 +132,7 @@ func TestClaims(t *testing.T) {
 			{Default(), map[string]any{"topics": nil}, malformed},
 			{Default(), map[string]any{"nbf": now + 5}, accepted},
 			{Default(), map[string]any{"nbf": now + 6}, notYet},
-			{Default(), map[string]any{"iat": now + 6}, notYet},
+			{Default(), map[string]any{"iat": now + 3600}, accepted},
 			{Default(), map[string]any{"exp": now * 1000}, badClaims}, // milliseconds
 			{Default(), map[string]any{"topics": "room:1"}, malformed},
 			{Default(), map[string]any{"topics": []int{1}}, badClaims},

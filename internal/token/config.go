@@ -20,7 +20,7 @@ type Config struct {
 	Issuer        string        `conf:"token-issuer" usage:"claim iss that tokens must have; empty for any"`
 	Audience      []string      `conf:"token-audience" usage:"accepted values of the claim aud, of which tokens must have one; empty or * for any. token-jwks requires it, because the keys of a provider can sign the tokens of other applications, too"`
 	UserClaim     string        `conf:"token-user-claim" usage:"claim that names the user, such as sub or user_id; dots select a claim inside of another one, as in data.user.id"`
-	Leeway        time.Duration `conf:"token-leeway" usage:"accepted difference between clocks for the claims exp, nbf and iat"`
+	Leeway        time.Duration `conf:"token-leeway" usage:"accepted difference between clocks for the claims exp and nbf"`
 	RequireExpiry bool          `conf:"token-require-exp" usage:"reject tokens that never expire"`
 	MaxBytes      conf.Size     `conf:"token-max-bytes" usage:"maximum size of a token"`
 }

@@ -90,7 +90,7 @@ func (r rules) accepts(g *grant.Grant) bool {
 	}
 
 	// The age of the token does not count here, but a rule may require that it expires at all.
-	c.NotBefore, c.IssuedAt = nil, nil
+	c.NotBefore = nil
 	if c.ExpiresAt != nil {
 		c.ExpiresAt = jwt.NewNumericDate(time.Now().Add(time.Hour))
 	}

@@ -47,7 +47,7 @@ const (
 var Endings = [...]EndingInfo{ //nolint:gochecknoglobals // a constant table
 	EndedLost:     {Reason: "gone", Code: wsframe.CodeAbnormal, Status: 500, When: "the connection broke, or the edge crashed", Client: reconnects},
 	EndedByClient: {Reason: "client", Code: wsframe.CodeNormal, When: "the client closed the connection", Client: "does not reconnect"},
-	EndedKicked:   {Reason: "kicked", Code: wsframe.CodeGoingAway, Status: 410, When: "a backend or an operator disconnected the client", Client: reconnectsPoll},
+	EndedKicked:   {Reason: "kicked", Code: wsframe.CodeGoingAway, Status: 410, When: "a backend or an operator disconnected the client, or the token of its socket expired", Client: reconnectsPoll},
 	EndedProtocol: {Reason: "protocol", Code: wsframe.CodeProtocol, When: "the client sent an invalid WebSocket frame", Client: reconnects},
 	EndedIdle:     {Reason: "idle", Code: wsframe.CodeProtocol, Status: 410, When: "the client sent nothing for `idle_timeout`; over long-poll: it did not poll for 1.5 times `longpoll_window`", Client: reconnectsPoll},
 	EndedPayload:  {Reason: "payload", Code: wsframe.CodeBadPayload, When: "the client sent text that is not UTF-8, or invalid compressed data", Client: reconnects},

@@ -77,7 +77,7 @@ type Sockets struct {
 	HandlerCalls          int           `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls of this edge to the handler of one namespace"`
 	HandlerWaitBytes      conf.Size     `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the queue of calls to the handler of one namespace; further calls fail"`
 	ReplayBytes           conf.Size     `conf:"replay-bytes" reload:"true" usage:"memory for missed messages that wait for slow clients, in all sockets together; above it, Skein reads them again when the client has room. 0 uses the default"`
-	TokenGrace            time.Duration `conf:"token-grace" reload:"true" usage:"time for a client to push a new token after its token expired; then its channels are closed"`
+	TokenGrace            time.Duration `conf:"token-grace" reload:"true" usage:"time for a client to push a new token after its token expired; then the connection and the channels that need the token are closed"`
 	TokenVolatileClaims   []string      `conf:"token-volatile-claims" reload:"true" usage:"claims that may change in a renewed token without a new decision of the join or connect handler, beside exp, iat, nbf and jti; list those that your identity provider changes with every token, such as fva, if no handler uses them"`
 	PresenceInterval      time.Duration `conf:"presence-interval" reload:"true" usage:"minimum time between two presence_diff events of a topic; raise it to send fewer messages in busy topics"`
 	token.Config          `reload:"true"`

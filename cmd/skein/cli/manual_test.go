@@ -131,7 +131,7 @@ user_limit too_big rate_limited handler_unavailable handler_refused post_fork pr
 event-source-polyfill full-handler full-history full-http full-relay grpcio-tools
 certificate-rejected configuration-rejected reload-needed new-certs token-key-file example-key go-chat export_failed
 channel_ended channel_left connection_rejected join_rejected socket_closed
-claim-changes at_hash xms_ftd needs_restart plain-roundrobin
+claim-changes token-not-renewed at_hash xms_ftd needs_restart plain-roundrobin
 build-arg connection_limit search_path grace_ms new-ca trace_id login_required allow-missing container_name network_mode
 handler-down handler-queues handler-saturated phx_join phx_leave retry_after_ms stop_grace_period
 email_verified error_handler gossip_cluster gossip_key handle_errors handle_out http-api invalid_scope ip_local_port_range least_conn

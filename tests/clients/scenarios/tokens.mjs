@@ -52,7 +52,7 @@ export default {
 
   async "a failed request is repeated, and the handler never misses the user"(scene) {
     const chat = scene.topic("chat");
-    const [app, expired] = await expiring(scene, [chat]);
+    const [app, expired] = await expiring(scene, [chat], { mount: "/open" });
     let requests = 0;
     app.token = () => (assert.ok(++requests > 2, "the backend is down"), issue(app.user));
     await scene.until("the client must repeat a failed request for a token", () => requests > 2); // no push reminds it
@@ -64,7 +64,7 @@ export default {
 
   async "a push after a late join waits for the new token"(scene) {
     const [chat, issued] = [scene.topic("chat"), gate()];
-    const [app, expired] = await expiring(scene, [scene.topic("plain")]);
+    const [app, expired] = await expiring(scene, [scene.topic("plain")], { mount: "/open" });
     app.token = () => issued.then(() => issue(app.user));
     await expired();
     app.open(chat);
@@ -77,12 +77,23 @@ export default {
 
   async "a token that comes after the grace time lets the channels join again"(scene) {
     const [room, issued] = [scene.topic("room"), gate()];
-    const [app, expired] = await expiring(scene, [room]);
+    const [app, expired] = await expiring(scene, [room], { mount: "/open" }); // the socket stays
     app.token = () => issued.then(() => issue(app.user));
     await expired();
     await scene.stage.publish(room, "a");
     issued.open();
     await app.receives(room, ["a"]);
+  },
+
+  async "a token that comes after the grace time lets the client connect again"(scene) {
+    const [chat, issued] = [scene.topic("chat"), gate()];
+    const [app, expired] = await expiring(scene, [chat]); // the edge closes this socket
+    app.token = () => issued.then(() => issue(app.user));
+    await expired();
+    app.send(chat, "a");
+    issued.open();
+    await app.succeeds("a");
+    neverAnonymous(scene, chat);
   },
 
   async "a client does not connect with an expired token"(scene) {

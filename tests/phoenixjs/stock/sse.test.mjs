@@ -250,14 +250,18 @@ test("a closed channel stays closed, and status 204 follows the last one", async
 });
 
 test("an expired token is an event, and ends a stream that needs it", async () => {
-  let [needs, stays] = [];
-  await eventually("two streams open before their token expires", async () => {
+  let [needs, member, stays] = [];
+  await eventually("three streams open before their token expires", async () => {
     const token = sign({ sub: "eve", exp: Math.ceil(Date.now() / 1000) + 2 });
-    [needs, stays] = await Promise.all(["private:1&topic=private:2", "room:e"].map((topics) => open(`/members/sse?topic=${topics}&token=${token}`)));
-    return needs.status === 200 && stays.status === 200;
+    const urls = ["/socket/sse?topic=private:1&topic=private:2", "/members/sse?topic=room:e", "/socket/sse?topic=room:e"];
+    [needs, member, stays] = await Promise.all(urls.map((url) => open(`${url}&token=${token}`)));
+    return [needs, member, stays].every(({ status }) => status === 200);
   });
-  await needs.ends();
-  assert.deepEqual(needs.events.filter(({ event }) => event !== "skein:joined").map(({ event, payload }) => [event, payload.reason]), [["skein:token_expired", "token expired"], ["skein:disconnected", "token expired"]]);
+  for (const stream of [needs, member]) {
+    await stream.ends();
+    const notices = stream.events.filter(({ event }) => event !== "skein:joined");
+    assert.deepEqual(notices.map(({ event, payload }) => [event, payload.reason]), [["skein:token_expired", "token expired"], ["skein:disconnected", "token expired"]]);
+  }
   await stays.sees("skein:token_expired");
   await publish("room:e", 1);
   await stays.sees("entry");

@@ -185,6 +185,9 @@ func (g judge) decide(ctx context.Context, r *transport.Request) (protocol.Hello
 		r, err = g.withBearer(r, sent.token, err)
 	}
 	if err != nil && !g.mayOmit(err, sent) {
+		if errors.Is(err, grant.ErrExpired) {
+			g.deps.Rejected.RejectedExpired(sent.token, grant.UserOf(err))
+		}
 		return client, withoutToken(err)
 	}
 	if err != nil && !errors.Is(err, grant.ErrMissing) {

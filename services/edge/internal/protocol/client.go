@@ -57,7 +57,7 @@ type Env struct {
 
 // Client is the state of one connection. It has no lock, so only one goroutine at a time may use it.
 //
-// A client is open at first. It becomes broken after an invalid or oversized message, banned when a kick or a revoked
+// A client is open at first. It becomes broken after an invalid or oversized message, banned when a kick or the end of its
 // token ends the whole socket, and closed when its socket has ended. These states can overlap, and in each of them it
 // ignores new frames. Unless it is banned, a closed client still handles the messages that it has read. It is finished
 // when nothing is pending. These four flags are never cleared.
@@ -118,9 +118,15 @@ type Hello struct {
 	Admission any    // what the edge needs to review the right to connect under other rules
 	Unchecked string // the token it connected with, if the edge has no keys for it yet
 
-	Login *rights.Login // from the handler's Connect; if it has an end, the client needs a first [Tick]
+	Login *rights.Login // from the handler's Connect
 
 	Expected *rights.Expectation // which user the client expects to be; if set, the first event must be [Greet]
+}
+
+// Expires reports whether the client's token or login has an end. The client then needs a first [Tick].
+func (h Hello) Expires() bool {
+	tokenExpires := h.Grant != nil && !h.Grant.Expires.IsZero()
+	return tokenExpires || !h.Login.Ends().IsZero()
 }
 
 // NewClient returns the state of a new connection.

@@ -11,8 +11,8 @@ import (
 
 // Connect is the condition under which a mount accepts a socket.
 //
-// A socket outlives the expiry of the token that it connected with, but not its revocation: the key may
-// have been stolen. Unless every client may connect, the socket then has the grace time to send a new token.
+// Unless every client may connect, a socket rests on the token that it connected with. Once that has expired or is
+// revoked, the client has the grace time to send a new one.
 type Connect uint8
 
 // The conditions.
@@ -32,25 +32,27 @@ type ConnectResponse struct {
 	Claims  []byte // JSON object, or nil
 }
 
-// renewBy returns the time at which the socket closes unless it has a new token; zero for never.
-func (s *step) renewBy() time.Time {
-	if s.identity == nil || s.Connect == ConnectOpen {
+// restsOnToken reports whether the socket may stay open only while it has a valid token.
+func (s *step) restsOnToken() bool { return s.Connect != ConnectOpen && s.who().connectToken != nil }
+
+// connectTokenEnds returns the expiry or the revocation of the token on which the socket rests; zero for never.
+func (s *step) connectTokenEnds() time.Time {
+	if !s.restsOnToken() {
 		return time.Time{}
 	}
-
-	revoked := s.identity.connectToken.Revoked()
-	if revoked.IsZero() {
-		return revoked
-	}
-	return revoked.Add(s.Limits.Grace)
+	return s.identity.connectToken.Expires()
 }
 
 // mustRenew reports whether the socket needs a new token to stay open.
-func (s *step) mustRenew() bool { return !s.renewBy().IsZero() }
+func (s *step) mustRenew() bool { return s.restsOnToken() && s.identity.connectToken.Expired(s.Now) }
+
+// renewBy returns the time at which a socket that must renew its token closes.
+func (s *step) renewBy() time.Time { return s.connectTokenEnds().Add(s.Limits.Grace) }
 
 // watchSocket closes a socket whose grace time or login has ended. Otherwise it requests a tick for that time.
 func (s *step) watchSocket() {
-	if !s.banned && s.reachedOrWake(s.renewBy()) {
+	tokenEnded := s.reachedOrWake(s.connectTokenEnds()) // At that tick, the channels ask for a new token.
+	if tokenEnded && !s.banned && s.reachedOrWake(s.renewBy()) {
 		s.ban(grant.ErrExpired.Error())
 	}
 
@@ -62,15 +64,15 @@ func (s *step) watchSocket() {
 	}
 }
 
-// readmit makes the new token t the socket's connect token, if the current one is revoked or is the token that t
-// replaces. It returns the reason if the socket cannot stay open with t.
+// readmit makes the new token t the socket's connect token, if t replaces the current one or lasts longer, whichever
+// channel has received it. It returns the reason if the socket cannot stay open with t.
 func (s *step) readmit(replaced, t *rights.Token) error {
 	old := s.who().connectToken
 	if old == nil {
 		return nil
 	}
-	unaffected := old.Revoked().IsZero() && !old.Equal(replaced)
-	if unaffected {
+	lastsLonger := !old.Expires().IsZero() && !t.Expired(old.Expires())
+	if !lastsLonger && !old.Equal(replaced) {
 		return nil
 	}
 

@@ -24,7 +24,7 @@ import (
 //	end      a Supabase token lacks the right   system, phx_close      refused  LeftExpired
 //	lose     broadcasts may be missing          phx_error              handled  LeftLost
 //	Closed   the socket has closed              nothing                handled  LeftClosed
-//	ban      a backend or a revoked token       close frame with 1001  dropped  LeftKicked
+//	ban      a backend, or the socket's token   close frame with 1001  dropped  LeftKicked
 //
 // Clients join again after phx_error, but not after phx_close. The queue can have these fates:
 //
@@ -336,7 +336,7 @@ func (c *Channel) kick(s *step, reason string) {
 	}
 }
 
-// ban closes the socket for a backend. No further message of the client is handled.
+// ban closes the socket for a backend, or because its token has ended. No further message of the client is handled.
 func (s *step) ban(reason string) {
 	s.do(Kicked)
 	s.do(Banned{})

@@ -19,7 +19,6 @@ import (
 const (
 	oldKey       = "eyJ{'sub':'ada','iss':'old','topics':['t:*']}"
 	newKey       = "eyJ{'sub':'ada','iss':'new','topics':['t:*']}"
-	shortLived   = "eyJ{'sub':'ada','iss':'old','exp':5}"
 	otherUser    = "eyJ{'sub':'bob','iss':'new'}"
 	otherTopics  = "eyJ{'sub':'ada','iss':'new','topics':['other']}"
 	forged       = "eyJ forged"
@@ -241,7 +240,6 @@ func TestARemovedKeyEndsWhatItGranted(t *testing.T) {
 	}{
 		"an open channel":             {connect: token, socket: oldKey, want: asked, later: []string{closed}},
 		"a private channel":           {connect: token, ns: private, socket: oldKey, want: asked, later: []string{expired, closed}},
-		"a token that had expired":    {connect: token, socket: shortLived, want: asked, later: []string{closed}},
 		"a channel with a good token": {connect: token, ns: private, socket: oldKey, join: newKey, want: asked, later: []string{closed}},
 		"a connect handler":           {connect: handler, socket: oldKey, want: asked, later: []string{closed}},
 		"another key":                 {connect: token, socket: newKey},

@@ -70,7 +70,7 @@ func (c *Channel) watchExpiry(s *step) error {
 	return nil
 }
 
-// watchRights asks for a new token when that of the channel expires or that of the socket is revoked. It
+// watchRights asks for a new token when that of the channel or that of the socket expires or is revoked. It
 // ends a channel whose right has ended.
 func (c *Channel) watchRights(s *step) {
 	// Even a plain channel must remember that it has requested a token for the socket.
@@ -128,8 +128,8 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 	s.changeReach()
 
 	rules := c.rules(s)
-	socketNeedsToken := !n.channelOnly && s.mustRenew()
-	used := rules.UsesClaims() || socketNeedsToken
+	renewsSocket := s.restsOnToken() && r.Token != ""
+	used := rules.UsesClaims() || renewsSocket
 	if !rules.UsesClaims() {
 		c.keepSpare(s, r.Token)
 	}
@@ -290,8 +290,17 @@ func (s *step) reportRenewal(old, t *rights.Token) {
 // replaceInChannel handles [ReplacesToken]. These clients ignore the reply, so a token without the right
 // ends the channel.
 func (n *renewal) replaceInChannel(s *step, t *rights.Token, err error) {
+	if t != nil {
+		// These clients renew each channel by itself, so a token that does not suit the socket leaves it alone.
+		_ = s.readmit(nil, t)
+	}
+
 	c := n.channel
 	rules := c.rules(s)
+	if !rules.UsesClaims() {
+		return
+	}
+
 	acceptable := err == nil || rules.Open() || rules.HandlerChecks(err)
 	if acceptable {
 		err = c.setToken(s, cmp.Or(t, s.who().login.Token()))

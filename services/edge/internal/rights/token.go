@@ -72,7 +72,7 @@ func (t *Token) Expired(now time.Time) bool {
 }
 
 // Review records whether the edge still accepts the key and the claims of the token. It also does so
-// for an expired token, because a socket can outlive that. Restoring the key undoes a revocation.
+// for an expired token, because an open channel can outlive that. Restoring the key undoes a revocation.
 func (t *Token) Review(revoked bool, now time.Time) {
 	switch {
 	case t == nil:

@@ -74,7 +74,7 @@ func New(conn Conn, shared *Shared, client protocol.Hello) *Session {
 	if client.Expected != nil {
 		s.post(protocol.Greet{})
 	}
-	if !client.Login.Ends().IsZero() {
+	if client.Expires() {
 		s.post(protocol.Tick{})
 	}
 
