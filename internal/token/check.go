@@ -25,7 +25,7 @@ type outcome int
 
 const (
 	accepted     outcome = iota
-	unchecked            // not a JWT, or no keys are configured: see grant.ErrUnchecked
+	unchecked            // not a JWT, an anon key, or no keys are configured: see grant.ErrUnchecked
 	tooLong              // over the limit, not parsed
 	malformed            // not a signed JWT, or one with critical headers
 	badAlgorithm         // "none", or one that is not supported
@@ -152,6 +152,7 @@ var (
 	errNoKey    = errors.New("unknown key")
 	errSlow     = errors.New("its check takes too long")
 	errNoJWT    = errors.New("is not a JSON Web Token")
+	errAnonKey  = errors.New("has the role anon and no user, like the public anon key of Supabase, so it is no login")
 	errNoConfig = errors.New("none of token-secrets, token-keys and token-jwks is configured")
 )
 
@@ -207,11 +208,26 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 	if err != nil {
 		return decision{outcome: badClaims, detail: err}, nothing
 	}
+	if isAnonKey(g) {
+		return decision{outcome: unchecked, detail: errAnonKey}, nothing
+	}
 	if !g.Expires.IsZero() {
 		g.Expires = g.Expires.Add(r.leeway) // otherwise, it could already have expired
 	}
 	g.Proof = keys.proofs[lookup.key]
 	return decision{outcome: accepted, grant: g}, nothing
+}
+
+// isAnonKey reports whether signed claims are those of Supabase's anon key. A project signs that key with the secret of
+// its users' tokens, and puts it into every page. So it proves as little as the newer API keys, which are no JWTs.
+func isAnonKey(g *grant.Grant) bool {
+	if g.User != "" {
+		return false
+	}
+
+	var role string
+	err := json.Unmarshal(g.Claim("role"), &role)
+	return err == nil && role == "anon"
 }
 
 // explainNotYet adds the likely cause to the error of a token whose claim nbf is in the future.

@@ -137,6 +137,10 @@ func TestClaims(t *testing.T) {
 			{Default(), map[string]any{"topics": "room:1"}, malformed},
 			{Default(), map[string]any{"topics": []int{1}}, badClaims},
 			{Default(), map[string]any{"sub": true}, badClaims},
+			{Default(), map[string]any{"role": "anon"}, unchecked},
+			{Default(), map[string]any{"role": "anon", "sub": ""}, unchecked},
+			{Default(), map[string]any{"role": "anon", "sub": "ada"}, accepted},
+			{Default(), map[string]any{"role": "service_role"}, accepted},
 			{strict, map[string]any{"exp": now + 1, "iss": "us", "aud": nil}, badClaims},
 			{strict, map[string]any{"exp": now + 1, "iss": 7, "aud": "chat"}, badClaims},
 			{Default(), map[string]any{"sub": "\xff"}, accepted}, // as JSON has it: U+FFFD

@@ -24,7 +24,7 @@ var (
 )
 
 // ErrUnchecked is the [ErrInvalid] of a token that Skein cannot check: it is not a JSON
-// Web Token, or no keys are configured. A handler may be able to check it.
+// Web Token, it is a public anon key, or no keys are configured. A handler may be able to check it.
 var ErrUnchecked = fmt.Errorf("%w: not a token that Skein checks", ErrInvalid)
 
 // Limits of a time in a claim, in seconds since 1970: the years 1 to 9999, which other

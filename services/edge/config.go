@@ -234,7 +234,9 @@ func (c Config) validateMounts(check func(ok bool, format string, args ...any)) 
 	hasConnectHandler := slices.ContainsFunc(c.mounts(), func(m Mount) bool { return m.Connect == admit.ConnectHandler })
 	for _, m := range c.mounts() {
 		check(!m.CallsHandler() || c.ConnectHandler != "", "mount %q: connect-handler is empty; set it to the URL or gRPC target of the backend, such as dns:///chat:50051", m.Path)
-		check(!m.ExposesCookies(), "mount %q: connect-cookies needs an origin check, or any web page could connect as its visitor; list your origins in check-origin", m.Path)
+		check(!m.ExposesCookies(), "mount %q: connect-cookies needs a list in check-origin, such as "+
+			"[https://app.example.com]. With own or off, a foreign page could connect as its visitor", m.Path)
+		c.validateSupabaseLogin(m, check)
 		check(len(m.ConnectCookies)+len(m.ConnectHeaders) == 0 || hasConnectHandler,
 			"mount %q: only the connect handler receives connect-cookies and connect-headers; set connect to handler", m.Path)
 		check(m.Connect != admit.ConnectToken || tokens.Enabled(),

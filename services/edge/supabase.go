@@ -23,6 +23,25 @@ func (c Config) supabaseKeys(m Mount) *admit.Supabase {
 	return &admit.Supabase{Keys: c.SupabaseKeys}
 }
 
+// validateSupabaseLogin reports the settings under which connect: token would not do what it says. A Supabase client
+// connects with the public API key of its project, and sends the user's token only with its joins.
+func (c Config) validateSupabaseLogin(m Mount, check func(ok bool, format string, args ...any)) {
+	if m.Connect != admit.ConnectToken || c.supabaseKeys(m) == nil {
+		return
+	}
+
+	check(len(c.SupabaseKeys) > 0, "mount %q: connect is token, but Supabase clients connect with an API key, "+
+		"which is no token; list the publishable or anon key of your project in supabase-keys", m.Path)
+	for _, n := range c.Namespaces {
+		check(!isOpen(n), "mount %q: connect is token, but Supabase clients connect with a public API key, "+
+			"so every visitor could join the namespace %q, which has join: open. Set its join to token or handler. "+
+			"If visitors may join it, add `{path: %[1]s, connect: open}` to mounts", m.Path, n.Topics)
+	}
+}
+
+// isOpen reports whether every client that can connect may join the topics of a namespace.
+func isOpen(n namespace.Namespace) bool { return n.Join == namespace.JoinOpen && !n.Bound() }
+
 // supabasePages adds the HTTP requests of Supabase clients to the pages of new settings.
 func (e *Edge) supabasePages(pages *http.ServeMux, s *settings) error {
 	if slices.ContainsFunc(s.mounts, mountSettings.forSupabase) {

@@ -61,7 +61,6 @@ func (c Config) unusedOptions() []conf.Warning {
 func (c Config) mountWarnings() []conf.Warning {
 	var all []conf.Warning
 	mounts := c.mounts()
-	isOpen := func(n namespace.Namespace) bool { return n.Join == namespace.JoinOpen && !n.Bound() }
 	openTopics := slices.ContainsFunc(c.Effective(), isOpen)
 	keyedTopics := len(c.SupabaseKeys) > 0 && slices.ContainsFunc(mounts, Mount.forSupabase) &&
 		slices.ContainsFunc(c.Effective(), func(n namespace.Namespace) bool { return n.Dialect == namespace.DialectSupabase && isOpen(n) })
@@ -76,8 +75,6 @@ func (c Config) mountWarnings() []conf.Warning {
 			"an earlier mount with a parameter receives its WebSockets, so its options do not apply", "Move it to the beginning of mounts.")
 		warn(m.Connect != admit.ConnectOpen && mounts[0].Connect == admit.ConnectOpen && openTopics, true,
 			"clients can join the same topics through /socket, which accepts all clients", "Set connect for all mounts, or join for the namespaces.")
-		warn(m.Connect == admit.ConnectToken && m.forSupabase() && len(c.SupabaseKeys) > 0 && openTopics, false,
-			"clients with one of supabase-keys need no token, and can join all namespaces whose join is open", "Set join to token or handler.")
 		warn(m.Connect == admit.ConnectOpen && !m.forSupabase() && keyedTopics, false,
 			"clients need none of supabase-keys here, and can join and broadcast to public Supabase channels", "Set connect to token or handler for this mount.")
 		warn(m.MaxFrameSize > max(m.MaxMessageSize, socket.DefaultMount().MaxFrameSize), true,

@@ -22,6 +22,7 @@ max_fragmented_message_size: ${maxFrame}
 connect_handler: "${handler}"
 connect_timeout: 5m # this process serves all scenarios at once, and a timeout would be an outage that none has planned
 connect_cookies: [session]
+check_origin: conn
 mounts: [{path: /socket, connect: token}, {path: /open, connect: open}, {path: /cookie, connect: handler}]
 namespaces:
   - {topics: "room:*", join: token, push: relay, sender: from, history: {size: 5000, ttl: 1h}}

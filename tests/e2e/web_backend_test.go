@@ -112,6 +112,7 @@ func TestWebBackendWithCookiesAndEvents(t *testing.T) {
 		}
 	}
 	dev := startWebDev(t, "--connect", "handler", "--connect-handler", backend.URL, "--connect-cookies", "sid,sb-*", "--connect-headers", "Accept-Language",
+		"--check-origin", "conn",
 		"--events-handler", backend.URL, "--events-grace", "100ms", "--events-topics", "ticket:*")
 	header := http.Header{
 		"Cookie": {`other=unchosen; sid=ada; sb-0={"a":1}; sid=unchosen`}, "Accept-Language": {"de"}, "Authorization": {"unchosen"}, "Origin": {"https://other.test"},

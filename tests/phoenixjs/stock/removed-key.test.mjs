@@ -5,7 +5,6 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { after, before, test } from "node:test";
-import { RealtimeClient } from "@supabase/realtime-js";
 import { SignJWT } from "jose";
 import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
@@ -22,15 +21,14 @@ const sign = (secret) => new SignJWT({ sub: "ada" }).setProtectedHeader({ alg: "
 const keys = path.join(scratch("keys"), "token.keys");
 writeFileSync(keys, `${stolen}\n${current}\n`);
 
-// The namespaces are open, so only the right to connect depends on the token.
+// The namespace is open, so only the right to connect depends on the token.
 const fleet = new Fleet({
   routers: 1, presence: 0, edges: 1, edge: ["--rejection-delay", "0s"],
-  config: `namespaces: [{topics: "room:*", join: open, push: relay}, {topics: "realtime:*", join: open, push: relay}]
+  config: `namespaces: [{topics: "room:*", join: open, push: relay}]
 connect: token
 token_secrets: [${keys}]
 token_grace: 8s
 sse: true
-supabase: true
 `,
 });
 before(() => fleet.start());
@@ -47,11 +45,6 @@ test("sockets of a removed key close unless they send a new token", async (t) =>
     return { client, member: await client.join("room:1", ["skein:token_expired", "news"]) };
   }));
   const stream = await fetch(`${edge.url}/socket/sse?topic=room:1&token=${token}`);
-  const supabase = new RealtimeClient(`ws://${edge.host}/realtime/v1`, { params: { apikey: token }, transport: WebSocket });
-  t.after(() => supabase.removeAllChannels().then(() => supabase.disconnect()));
-  const states = [];
-  supabase.channel("room").subscribe((state) => states.push(state));
-  await eventually("the Supabase client has joined", () => states.includes("SUBSCRIBED"));
 
   let secret = stolen;
   const users = await Promise.all(transports.map(async (transport) => {
@@ -71,7 +64,7 @@ test("sockets of a removed key close unless they send a new token", async (t) =>
   secret = current;
   writeFileSync(keys, `${current}\n`);
   assert.match(await within("the end of the stream", stream.text()), /event: skein:token_expired\n.*event: skein:disconnected\n.*token expired/s);
-  await eventually("the sockets have closed", () => holders.every(({ member }) => member.errors.length > 0) && states.includes("CHANNEL_ERROR"));
+  await eventually("the sockets have closed", () => holders.every(({ member }) => member.errors.length > 0));
   assert.equal(holders[0].client.closes[0], 1001);
 
   await fleet.publish("room:1", "news", {});

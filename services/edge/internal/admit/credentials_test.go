@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 )
 
@@ -43,10 +44,14 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
-func TestEverySpellingOfOffExposesCookies(t *testing.T) {
-	for _, word := range []string{"off", "false", "OFF", "no"} {
-		if c := (Config{Connect: ConnectHandler, ConnectCookies: []string{"session"}, CheckOrigin: []string{word}}); !c.ExposesCookies() {
-			t.Error(word)
+func TestOnlyStatedOriginsMayUseCookies(t *testing.T) {
+	for list, want := range map[string]bool{
+		"off": true, "false": true, "OFF": true, "no": true, "own": true, "true": true, "https://app.example,own": true,
+		"https://app.example": false, "conn": false, "handler": false,
+	} {
+		c := Config{Connect: ConnectHandler, ConnectCookies: []string{"session"}, CheckOrigin: strings.Split(list, ",")}
+		if got := c.ExposesCookies(); got != want {
+			t.Errorf("%s: got %t, want %t", list, got, want)
 		}
 	}
 }

@@ -32,9 +32,15 @@ func (c *Config) validateForwarding(p *conf.Problems) {
 	}
 }
 
-// ExposesCookies reports whether any web page could connect with the cookies of its visitor.
+// ExposesCookies reports whether a web page that nobody has named could connect with the cookies of its visitor. The
+// keyword own admits every scheme and port of a host, and browsers send the cookies from those pages too.
 func (c *Config) ExposesCookies() bool {
-	return c.Connect == ConnectHandler && len(c.ConnectCookies) > 0 && c.origins().all
+	if c.Connect != ConnectHandler || len(c.ConnectCookies) == 0 {
+		return false
+	}
+
+	allowed := c.origins()
+	return allowed.all || allowed.own
 }
 
 // forwarded returns a copy of r with the cookies and headers for the connect handler.
