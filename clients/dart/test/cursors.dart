@@ -163,8 +163,23 @@ final Tests cursorTests = {
     await scene.settle();
     store.beforeWrite = () async => throw Exception('full');
     final lost = outcome(room.send('message', {}));
-    await client.close();
+    final closed = outcome(client.close());
     await scene.settle();
     expect([...kept, ...lost], ['client closed', 'channel closed']);
+    expect('$closed'.contains('StoreException'), true);
+  },
+  'the close fails if the store has kept a discarded message': (scene) async {
+    for (final isBroken in [false, true]) {
+      final store = MemoryStore();
+      final client = scene.client(store: store);
+      final room = client.join('room');
+      await room.enqueue('message', {}).stored;
+      if (isBroken) store.beforeWrite = () async => throw Exception('locked');
+      room.leaveAndDiscard();
+      await scene.settle();
+      final closed = outcome(client.close());
+      await scene.settle();
+      expect('${closed.single}'.contains('StoreException'), isBroken);
+    }
   },
 };

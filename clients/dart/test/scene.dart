@@ -165,7 +165,10 @@ final class Scene {
     runZonedGuarded<void>(
       () async {
         await test(this);
-        await [for (final client in _clients) client.close()].wait;
+        await [
+          for (final client in _clients)
+            client.close().onError<StoreException>((_, _) {}),
+        ].wait;
         await settle();
         expect(_timers.where((timer) => timer.isActive).length, 0);
         if (!done.isCompleted) done.complete();

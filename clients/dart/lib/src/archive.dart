@@ -58,7 +58,13 @@ final class Archive {
   bool get awaitsListener => _handover?.isRunning ?? false;
 
   /// The messages whose write has succeeded.
-  Set<QueuedMessage> get storedMessages => {..._inherited, ..._pages.messages};
+  Set<QueuedMessage> get storedMessages => {
+    ...?_shared?.written.where(_inherited.contains),
+    ..._pages.written,
+  };
+
+  /// Whether the next client would send a message that already has its result.
+  bool get isStale => storedMessages.any((message) => message.hasResult);
 
   /// Whether the messages of the queue go to a store.
   bool get isWritable => isRead && !_isClosed && _store.isOpen;

@@ -166,15 +166,16 @@ final class Channel {
 
   /// Closes the channel, but leaves its unsent messages in the store.
   void suspend() {
-    final isKept = _archive.isWritable;
     _handOver();
     _archive.close();
-    if (isKept) _suspended = outbox.takeAll();
+    if (_client.store.isOpen) _suspended = outbox.takeAll();
     _close();
   }
 
   /// Follows [suspend] and the last writes, which decide about each message.
-  void endSuspended() {
+  ///
+  /// Returns whether the store has all of them.
+  bool endSuspended() {
     final stored = _archive.storedMessages;
     for (final message in _suspended) {
       message.completeError(
@@ -183,6 +184,7 @@ final class Channel {
             : const ChannelClosedException(),
       );
     }
+    return stored.containsAll(_suspended);
   }
 
   /// Joins now, if the channel waits and there is a connection.
@@ -490,5 +492,8 @@ final class Channel {
     _screens.clear();
     outbox.close(const ChannelClosedException());
     _archive.close();
+    _client.closedArchives
+      ..add(_archive)
+      ..retainWhere((archive) => archive.isStale);
   }
 }

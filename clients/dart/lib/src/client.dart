@@ -1,6 +1,7 @@
 import 'dart:async';
 import 'dart:developer';
 
+import 'archive.dart';
 import 'channel.dart';
 import 'connection.dart';
 import 'exceptions.dart';
@@ -113,6 +114,9 @@ abstract interface class SkeinClient {
   /// next client sends them. The others fail with `channel closed`. You can
   /// create the next client at once, because it waits for the last writes. This
   /// client cannot be used afterwards.
+  ///
+  /// Fails with a [StoreException] if the store has failed to save or remove an
+  /// unsent message. The client is closed all the same.
   Future<void> close();
 }
 
@@ -186,6 +190,9 @@ final class Client implements SkeinClient {
   late final Index? index;
   final sizeGuard = SizeGuard();
   final channels = <String, Channel>{};
+
+  /// Those whose last removals were still due when their channel closed.
+  final closedArchives = <Archive>[];
 
   final void Function(Object error, StackTrace stackTrace) _onError;
   final _states = StreamController<ClientState>.broadcast();
@@ -261,7 +268,7 @@ final class Client implements SkeinClient {
   }
 
   @override
-  Future<void> close() => _closing ??= _close();
+  Future<void> close() => _closing ??= _close()..ignore();
 
   /// Passes an error to the app later, so that the caller's state stays intact.
   void report(Object error, StackTrace stackTrace) => Future.microtask(
@@ -280,9 +287,12 @@ final class Client implements SkeinClient {
   Future<void> _close() async {
     final ending = [...channels.values];
     await store.close(after: _suspend());
-    for (final channel in ending) {
-      channel.endSuspended();
-    }
+    final isStale = closedArchives.any((archive) => archive.isStale);
+    final areStored = [for (final channel in ending) channel.endSuspended()];
+    if (!isStale && !areStored.contains(false)) return;
+    throw StoreException(
+      StateError('The store has failed to save or remove an unsent message'),
+    );
   }
 
   Future<void> _suspend() async {

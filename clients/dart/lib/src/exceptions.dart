@@ -107,7 +107,7 @@ final class StoreException implements Exception {
   /// Creates the exception.
   const StoreException(this.cause);
 
-  /// The error of the store, which `onError` receives too.
+  /// What has failed. `onError` receives the error of the store.
   final Object cause;
 
   @override

@@ -39,6 +39,9 @@ final class MessageKeys implements Layout {
   Iterable<QueuedMessage> get messages => entries.map((entry) => entry.message);
 
   @override
+  Iterable<QueuedMessage> get written => messages.followedBy(_old.written);
+
+  @override
   Future<void> read(Object? head, Entry? Function(Object? json) decode) async {
     await _old.read(head, decode);
     for (final key in messageKeysOf(_store, _prefix)[_topic] ?? <String>[]) {

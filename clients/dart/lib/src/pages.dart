@@ -24,6 +24,9 @@ abstract interface class Layout {
 
   Iterable<QueuedMessage> get messages;
 
+  /// The [messages], and those whose removal has not succeeded yet.
+  Iterable<QueuedMessage> get written;
+
   /// Reads the messages, or throws a [StoreException].
   Future<void> read(Object? head, Entry? Function(Object? json) decode);
 
@@ -49,6 +52,7 @@ final class Pages implements Layout {
   // These mirror the store.
   final _pages = <int, List<Entry>>{};
   List<Entry> _head = [];
+  List<Entry> _writtenHead = []; // Unlike _head, it changes only after a write.
   String? _headText;
   int _end = 0;
 
@@ -63,6 +67,10 @@ final class Pages implements Layout {
 
   @override
   Iterable<QueuedMessage> get messages => entries.map((entry) => entry.message);
+
+  @override
+  Iterable<QueuedMessage> get written =>
+      messages.followedBy(_writtenHead.map((entry) => entry.message));
 
   @override
   Future<void> read(Object? head, Entry? Function(Object? json) decode) async {
@@ -82,6 +90,7 @@ final class Pages implements Layout {
     } else {
       _head = entriesOf(head);
     }
+    _writtenHead = _head;
   }
 
   @override
@@ -158,7 +167,7 @@ final class Pages implements Layout {
     final text = jsonEncode(json);
     final error = text == _headText ? null : await _store.put(headKey, json);
     if (error != null) return error;
-    _head = head;
+    _head = _writtenHead = head;
     _headText = text;
     _end = first < end ? end : 0;
     return null;

@@ -40,7 +40,7 @@ internal class Archive(
         fun hasRoomFor(entry: Unsent) = entries.size < PAGE_MESSAGES && entries.sumOf { it.message.size } + entry.message.size <= PAGE_SIZE
     }
 
-    private val topic = channel.topic
+    val topic = channel.topic
     private val prefix = if (inherits) SHARED_PREFIX else core.users.prefix
     private val index = core.index.takeUnless { inherits }
     private val rangeKey = "${prefix}pages:$topic"
@@ -50,6 +50,9 @@ internal class Archive(
     private var storedRange = IntRange.EMPTY
     private var retry: Job? = null
     private var closed = false
+
+    /** The store still has a message that has left the queue, so the next client would send it. */
+    val isStale get() = pages.values.any { !it.entries.containsAll(it.stored.keys) }
 
     /** Returns the messages of earlier runs. After a [StoreException] the entries may be intact, so do not use the archive then. */
     suspend fun read(): List<Unsent> {
@@ -96,6 +99,8 @@ internal class Archive(
         closed = true
         retry?.cancel()
         saveAll()
+        core.closedArchives.removeAll { !it.isStale }
+        if (isStale) core.closedArchives += this
     }
 
     private fun keyOf(page: Int) = if (page == 0) "${prefix}unsent:$topic" else "${prefix}page:$page:$topic"

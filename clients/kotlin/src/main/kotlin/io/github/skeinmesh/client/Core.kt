@@ -1,6 +1,6 @@
 package io.github.skeinmesh.client
 
-import kotlinx.coroutines.Job
+import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.SupervisorJob
 import kotlinx.coroutines.awaitCancellation
@@ -18,7 +18,12 @@ internal class Core(val host: Host, store: Store?, expectedUser: String?) {
     val index = storage?.takeIf { expectedUser != null }?.let { Index(host, it, "${users.prefix}topics") }
     val state = MutableStateFlow(ConnectionState.Closed)
     val refusal = MutableStateFlow<String?>(null)
-    val finished = Job()
+
+    /** Completes after the last writes, with an error if the store does not have exactly the unsent messages. */
+    val finished = CompletableDeferred<StoreException?>()
+
+    /** Those whose last removals were still due when their channel closed. */
+    val closedArchives = mutableListOf<Archive>()
 
     /** Another user was refused, and no connection has opened since. An outage or a disconnect does not change the cookie. */
     val isForeign = MutableStateFlow(false)
@@ -128,10 +133,13 @@ internal class Core(val host: Host, store: Store?, expectedUser: String?) {
     private suspend fun finish() {
         shutDown()
         starts.coroutineContext.job.children.forEach { it.join() }
-        val outboxes = channels.values.map { it.outbox }
+        val ending = channels.values.toList()
         eachChannel { it.abandon() }
         storage?.close()
-        outboxes.forEach { it.endAbandoned() }
-        finished.complete()
+        ending.forEach { it.outbox.endAbandoned() }
+
+        val incomplete = ending.find { it.outbox.hasLostMessages }?.topic ?: closedArchives.find { it.isStale }?.topic
+        val cause = IllegalStateException("it has failed to save or remove an unsent message")
+        finished.complete(incomplete?.takeIf { storage != null }?.let { StoreException("${users.prefix}unsent:$it", cause) })
     }
 }

@@ -44,6 +44,10 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     val hasSuspectNext get() = canSend && queue.firstOrNull()?.isSuspect == true
     val hasBacklog get() = backlog.isNotEmpty()
     val isIdle get() = round.isEmpty()
+
+    /** The close of the client has given up a message, because the store lacks it. It is valid after [endAbandoned]. */
+    var hasLostMessages = false
+        private set
     val entries: Collection<Unsent> get() = queue
 
     /** Puts the messages of an earlier run at the front of the queue, and returns them. */
@@ -138,11 +142,13 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     /** Leaves the messages to the store, if there is one. They get their results in [endAbandoned]. */
     fun abandon() {
         isAbandoned = archives.isNotEmpty()
+        hasLostMessages = !isAbandoned && queue.isNotEmpty()
     }
 
     /** Follows the last writes. Messages in the store are not lost, so only a caller that waits needs to know of them. */
     fun endAbandoned() {
         val kept = queue.filter { entry -> archives.any { it.has(entry) } }
+        if (kept.size < queue.size) hasLostMessages = true
         archives = emptyList()
         for (entry in kept) entry.message.result.completeExceptionally(SendException(entry.message.event, SendException.CLIENT_CLOSED))
         discard()

@@ -121,10 +121,14 @@ public class SkeinClient(
         core.host.post { core.shutDown() }
     }
 
-    /** Calls [close], and waits for the last writes to the store, which get 10 s. Call it before the process exits. */
+    /**
+     * Calls [close], and waits for the last writes to the store, which get 10 s. Call it before the process exits.
+     *
+     * @throws StoreException if the store has failed to save or remove an unsent message. The client is closed all the same.
+     */
     public suspend fun closeAndJoin() {
         close()
-        core.finished.join()
+        core.finished.await()?.let { throw it }
     }
 }
 

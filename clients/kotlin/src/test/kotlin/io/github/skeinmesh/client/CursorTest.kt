@@ -6,6 +6,7 @@ import kotlinx.coroutines.launch
 import org.junit.Test
 import kotlin.test.assertEquals
 import kotlin.test.assertFalse
+import kotlin.test.assertIs
 import kotlin.test.assertTrue
 import kotlin.time.Duration.Companion.seconds
 
@@ -140,13 +141,31 @@ class CursorTest {
         assertEquals("s:h:2", storedCursor)
     }
 
+    private fun Scene.closeError(): Throwable? {
+        var error: Throwable? = AssertionError("the close has not ended")
+        step { scope.launch { error = runCatching { client.closeAndJoin() }.exceptionOrNull() } }
+        return error
+    }
+
+    @Test
+    fun `the close fails if the store has kept a discarded message`() {
+        for (isBroken in listOf(false, true)) {
+            scene(store) {
+                val room = step { client.join("room").apply { enqueue("message", emptyObject) } }
+                store.isBroken = isBroken
+                step { room.leave(discard = true) }
+                assertEquals(isBroken, closeError() != null)
+            }
+        }
+    }
+
     @Test
     fun `a message fails with client closed only if the store has it`() = scene(store, expectedUser = "ada") {
         val room = step { client.join("room") }
         val kept = step { room.enqueue("message", emptyObject, key = "kept") }
         store.isBroken = true
         val lost = room.enqueue("message", emptyObject, key = "lost")
-        step { client.close() }
+        assertIs<StoreException>(closeError())
         assertEquals(SendException.CLIENT_CLOSED, failureOf(kept))
         assertEquals(SendException.CHANNEL_CLOSED, failureOf(lost))
         assertTrue(store.has("kept"))
