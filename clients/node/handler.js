@@ -65,8 +65,7 @@ export function checked(service) {
  */
 function fieldsOf(type) {
   const fullName = type.includes(".") ? type : `${PACKAGE}.${type}`;
-  /** @type {Type | undefined} */
-  let found = descriptors;
+  let found = /** @type {Type | undefined} */ (/** @type {unknown} */ (descriptors));
   for (const name of fullName.split(".")) found = found?.nested?.[name];
   return found?.fields;
 }

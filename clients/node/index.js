@@ -2,10 +2,11 @@
 
 import "./bundled.js"; // before gRPC
 import { fromEnv } from "./environment.js";
+import { SkeinError } from "./error.js";
 import { checkOptions } from "./options.js";
 import { extraPatience } from "./patience.js";
 import { pause } from "./pause.js";
-import { handlerService, Routers, SkeinError, statusError } from "./routers.js";
+import { handlerService, Routers, statusError } from "./routers.js";
 import { stream, subscribe } from "./subscribe.js";
 
 export { handlerService, SkeinError };

@@ -6,6 +6,7 @@ import grpc from "@grpc/grpc-js";
 import { fromJSON } from "@grpc/proto-loader";
 import { CONNECT_TIMEOUT, Connection } from "./connection.js";
 import descriptors from "./dist/descriptors.js";
+import { SkeinError } from "./error.js";
 import { checked } from "./handler.js";
 import { limitHandshakes } from "./handshake.js";
 import { Hedging } from "./hedging.js";
@@ -66,22 +67,6 @@ function ownNames() {
     return [hostname().toLowerCase(), ...Object.values(networkInterfaces()).flat().map(({ address }) => address)];
   } catch {
     return []; // some sandboxes do not list them
-  }
-}
-
-/** SkeinError is the error of a call. */
-export class SkeinError extends Error {
-  name = "SkeinError";
-
-  constructor(message, { code, uncertain = false, results }) {
-    super(message);
-    Object.assign(this, { code, uncertain }, results && { results });
-  }
-
-  /** during returns the same error with the failed operation at the beginning of its message. */
-  during(operation) {
-    const hint = this.uncertain ? " (a router may have executed the call)" : "";
-    return new SkeinError(`${operation}: ${this.message}${hint}`, this);
   }
 }
 

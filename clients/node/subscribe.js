@@ -2,8 +2,8 @@
 
 import console from "node:console";
 import { performance } from "node:perf_hooks";
+import { SkeinError } from "./error.js";
 import { pause } from "./pause.js";
-import { SkeinError } from "./routers.js";
 
 /**
  * @typedef {import("./index.js").Subscription} Subscription

@@ -21,7 +21,9 @@ crt`);return void 0}const ca=read("SKEIN_TLS_CA");if(!ca.includes("-----BEGIN CE
 test(text))return true;if(/^(0|f|false)$/i.test(text))return false;throw new TypeError(`SKEIN_INSECURE is "${text}"; set it to true or false`)}function patience(){
 const text=import_node_process2.default.env.SKEIN_FAILURE_TIMEOUT||"3s";const[,amount,unit]=/^([\d.]+)(m?s)$/.exec(text)??[];const milliseconds=Number(amount)*(unit===
 "s"?1e3:1);if(milliseconds>=3e3&&milliseconds<=2e4)return milliseconds;throw new TypeError(`SKEIN_FAILURE_TIMEOUT is "${text}"; set it to failure_timeout of the\
- fleet, from 3s to 20s`)}var import_node_console=__toESM(require("node:console"),1);var message=["idempotencyKey","excludeConnectionId","excludeUser","skipHistory","latestKey","tracepar\
+ fleet, from 3s to 20s`)}var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message2,{code,uncertain=false,results}){super(message2);this.code=code;this.uncertain=
+uncertain;if(results)this.results=results}during(operation){const hint=this.uncertain?" (a router may have executed the call)":"";return new _SkeinError(`${operation}\
+: ${this.message}${hint}`,this)}};var import_node_console=__toESM(require("node:console"),1);var message=["idempotencyKey","excludeConnectionId","excludeUser","skipHistory","latestKey","tracepar\
 ent","tracestate"];var known={Client:["tls","apiKey","insecure","timeout","failureTimeout","allowDuplicates"],publish:message,publishBatch:["topic","event","pay\
 load",...message],subscribe:["topics","since","signal","onSubscribed","onInterrupted","onGap"],watchPresences:["signal","onInterrupted"],history:["since","limit"],
 disconnect:["user","connectionId","reason"],closeChannels:["user","connectionId","allUsers","reason"]};var harmless={publish:["baggage"],publishBatch:["baggage",
@@ -177,40 +179,38 @@ unt","isOnline"]);var channelOptions={"grpc-node.flow_control_window":2**20,"grp
 const variable=["grpc_proxy","https_proxy","http_proxy"].find(name=>process.env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().
 replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,"");if(/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.test(host))return void 0;return ownNames().
 includes(host)?void 0:variable}function ownNames(){try{return[(0,import_node_os.hostname)().toLowerCase(),...Object.values((0,import_node_os.networkInterfaces)()).
-flat().map(({address})=>address)]}catch{return[]}}var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message2,{code,uncertain=false,results}){
-super(message2);Object.assign(this,{code,uncertain},results&&{results})}during(operation){const hint=this.uncertain?" (a router may have executed the call)":"";
-return new _SkeinError(`${operation}: ${this.message}${hint}`,this)}};var closedError=()=>new SkeinError("the client is closed",{code:"CANCELLED"});var connectError=({
-address,hint})=>new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});var deadlineError=({address,hint})=>new SkeinError(
-`no connection to ${address} before the timeout${hint}`,{code:"DEADLINE_EXCEEDED"});var uncertainCodes=new Set(["CANCELLED","DEADLINE_EXCEEDED","UNKNOWN","INTER\
-NAL","ABORTED","DATA_LOSS"]);function statusError({code,message:message2,details},sent=true){const name=import_grpc_js2.default.status[code]??"UNKNOWN";const uncertain=sent&&
-(name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(message2,{code:name,uncertain})}function notPublished({type_url:type,
-value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISH\
-ED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses2,{tls:tls2,apiKey:apiKey2,insecure:insecure2,extra=0}){if(!Array.isArray(
-addresses2)||addresses2.length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses2.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.
-test(address));if(apiKey2&&!tls2&&!insecure2&&remote){throw new TypeError(`API key without TLS to the remote address ${remote}; set tls, or set insecure if you \
-trust the network`)}const metadata=new import_grpc_js2.default.Metadata;if(apiKey2)metadata.set("authorization",bearer(apiKey2));const{servername,...context}=tls2??
-{};const credentials=limitHandshakes(tls2?import_grpc_js2.default.credentials.createFromSecureContext(secureContext(context)):import_grpc_js2.default.credentials.
-createInsecure());const options={...channelOptions,"grpc.keepalive_timeout_ms":PING_TIMEOUT+extra,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=
-addresses2.map(address=>{const proxy=proxyVariable(address);const own={...options,"grpc.enable_http_proxy":proxy?1:0};const open=more=>new RouterService(address,
-credentials,{...own,...more});const hint=proxy?` (the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})`:"";return{address,connection:new Connection(
-address,open,metadata),hint}});this.#current=Math.floor(Math.random()*addresses2.length)}get count(){return this.#routers.length}get closing(){return this.#closing.
-signal}close(){this.#closing.abort();for(const{connection}of this.#routers)connection.close()}current(){const from=this.#current;const failover=()=>{if(this.#current===
-from)this.#current++};return{...this.#routers[from%this.count],failover}}async call(method,request,{deadline,repeat=false,hedge=false,waits=false}){const attempts=new Hedging(
-()=>this.#attempt(method,request,deadline),hedge);let failure;let uncertain=false;let broken=0;try{for(let tries=1;;tries++){const{response,error,router}=await attempts.
-next();if(!error)return response;uncertain||=error.uncertain||attempts.waiting;if(!failure||error.code!=="DEADLINE_EXCEEDED"||error.uncertain)failure=error;const temporary=error.
-code==="UNAVAILABLE"||repeat&&error.uncertain&&++broken<=MAX_BROKEN;const again=await this.#again(error,router,tries,{deadline,repeat,waits,temporary});if(!again)
-throw Object.assign(failure,{uncertain})}}finally{attempts.end()}}async#again(error,router,tries,{deadline,repeat,waits,temporary}){if(error.code==="RESOURCE_EX\
-HAUSTED")return waits&&pause(tries,deadline);if(!temporary||Date.now()>=deadline)return false;router.failover();if(error.uncertain&&!repeat)return false;return tries%
-this.count!==0||pause(tries/this.count,deadline)}#attempt(method,request,deadline){const router=this.current();if(this.closing.aborted){return{outcome:Promise.resolve(
-{router,error:closedError()}),cancel(){},failover:router.failover}}let started;let cancelled=false;const start=()=>{started?.cancel();started=this.#unary(router,
-method,request,deadline)};const send=intact=>{if(cancelled)return{router};if(!started||!intact)start();return started.outcome};const late=expired=>{started?.cancel();
-return{router,error:expired?deadlineError(router):connectError(router)}};const outcome=router.connection.afterCheck(deadline,send,late,READS.has(method)?start:void 0);
-const cancel=()=>{cancelled=true;started?.cancel()};return{outcome,cancel,failover:router.failover}}#unary(router,method,request,deadline){let started;const outcome=new Promise(
-(resolve,reject)=>{const finish=(problem,response)=>problem?reject(problem):resolve({router,response});started=this.#start(router,deadline,(client,options)=>client[method](
-request,options,finish))}).catch(problem=>({router,error:started?started.fail(problem):problem}));return{outcome,cancel:()=>started?.call.cancel()}}async*receive(router,method,request,signal){
-if(this.closing.aborted)throw closedError();const attempt=this.#start(router,Infinity,(client,options)=>client[method](request,options));const cancel=()=>attempt.
-call.cancel();attempt.call.on("error",()=>{});signal.addEventListener("abort",cancel);try{for await(const response of attempt.call)yield response;yield{error:new SkeinError(
-"the router ended the stream",{code:"UNAVAILABLE"})}}catch(problem){yield{error:attempt.fail(problem)}}finally{signal.removeEventListener("abort",cancel);cancel()}}#start({
+flat().map(({address})=>address)]}catch{return[]}}var closedError=()=>new SkeinError("the client is closed",{code:"CANCELLED"});var connectError=({address,hint})=>new SkeinError(
+`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});var deadlineError=({address,hint})=>new SkeinError(`no connection to ${address}\
+ before the timeout${hint}`,{code:"DEADLINE_EXCEEDED"});var uncertainCodes=new Set(["CANCELLED","DEADLINE_EXCEEDED","UNKNOWN","INTERNAL","ABORTED","DATA_LOSS"]);
+function statusError({code,message:message2,details},sent=true){const name=import_grpc_js2.default.status[code]??"UNKNOWN";const uncertain=sent&&(name==="UNAVAI\
+LABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(message2,{code:name,uncertain})}function notPublished({type_url:type,value}){
+if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISHED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses2,{
+tls:tls2,apiKey:apiKey2,insecure:insecure2,extra=0}){if(!Array.isArray(addresses2)||addresses2.length===0)throw new TypeError('no router address; give a list su\
+ch as ["r1:5000", "r2:5000"]');const remote=addresses2.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.test(address));if(apiKey2&&!tls2&&!insecure2&&remote){
+throw new TypeError(`API key without TLS to the remote address ${remote}; set tls, or set insecure if you trust the network`)}const metadata=new import_grpc_js2.default.
+Metadata;if(apiKey2)metadata.set("authorization",bearer(apiKey2));const{servername,...context}=tls2??{};const credentials=limitHandshakes(tls2?import_grpc_js2.default.
+credentials.createFromSecureContext(secureContext(context)):import_grpc_js2.default.credentials.createInsecure());const options={...channelOptions,"grpc.keepali\
+ve_timeout_ms":PING_TIMEOUT+extra,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=addresses2.map(address=>{const proxy=proxyVariable(
+address);const own={...options,"grpc.enable_http_proxy":proxy?1:0};const open=more=>new RouterService(address,credentials,{...own,...more});const hint=proxy?` (\
+the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})`:"";return{address,connection:new Connection(address,open,metadata),hint}});this.#current=
+Math.floor(Math.random()*addresses2.length)}get count(){return this.#routers.length}get closing(){return this.#closing.signal}close(){this.#closing.abort();for(const{
+connection}of this.#routers)connection.close()}current(){const from=this.#current;const failover=()=>{if(this.#current===from)this.#current++};return{...this.#routers[from%
+this.count],failover}}async call(method,request,{deadline,repeat=false,hedge=false,waits=false}){const attempts=new Hedging(()=>this.#attempt(method,request,deadline),
+hedge);let failure;let uncertain=false;let broken=0;try{for(let tries=1;;tries++){const{response,error,router}=await attempts.next();if(!error)return response;uncertain||=
+error.uncertain||attempts.waiting;if(!failure||error.code!=="DEADLINE_EXCEEDED"||error.uncertain)failure=error;const temporary=error.code==="UNAVAILABLE"||repeat&&
+error.uncertain&&++broken<=MAX_BROKEN;const again=await this.#again(error,router,tries,{deadline,repeat,waits,temporary});if(!again)throw Object.assign(failure,
+{uncertain})}}finally{attempts.end()}}async#again(error,router,tries,{deadline,repeat,waits,temporary}){if(error.code==="RESOURCE_EXHAUSTED")return waits&&pause(
+tries,deadline);if(!temporary||Date.now()>=deadline)return false;router.failover();if(error.uncertain&&!repeat)return false;return tries%this.count!==0||pause(tries/
+this.count,deadline)}#attempt(method,request,deadline){const router=this.current();if(this.closing.aborted){return{outcome:Promise.resolve({router,error:closedError()}),
+cancel(){},failover:router.failover}}let started;let cancelled=false;const start=()=>{started?.cancel();started=this.#unary(router,method,request,deadline)};const send=intact=>{
+if(cancelled)return{router};if(!started||!intact)start();return started.outcome};const late=expired=>{started?.cancel();return{router,error:expired?deadlineError(
+router):connectError(router)}};const outcome=router.connection.afterCheck(deadline,send,late,READS.has(method)?start:void 0);const cancel=()=>{cancelled=true;started?.
+cancel()};return{outcome,cancel,failover:router.failover}}#unary(router,method,request,deadline){let started;const outcome=new Promise((resolve,reject)=>{const finish=(problem,response)=>problem?
+reject(problem):resolve({router,response});started=this.#start(router,deadline,(client,options)=>client[method](request,options,finish))}).catch(problem=>({router,
+error:started?started.fail(problem):problem}));return{outcome,cancel:()=>started?.call.cancel()}}async*receive(router,method,request,signal){if(this.closing.aborted)
+throw closedError();const attempt=this.#start(router,Infinity,(client,options)=>client[method](request,options));const cancel=()=>attempt.call.cancel();attempt.
+call.on("error",()=>{});signal.addEventListener("abort",cancel);try{for await(const response of attempt.call)yield response;yield{error:new SkeinError("the rout\
+er ended the stream",{code:"UNAVAILABLE"})}}catch(problem){yield{error:attempt.fail(problem)}}finally{signal.removeEventListener("abort",cancel);cancel()}}#start({
 address,connection,hint},deadline,begin){let sent=false;const call=connection.start((client,credentials)=>begin(client,{deadline,credentials}),()=>{sent=true;clearTimeout(
 timer)});let late=false;const timer=setTimeout(()=>{late=true;call.cancel()},CONNECT_TIMEOUT);const fail=({code,details:message2,metadata})=>{clearTimeout(timer);
 if(late)return connectError({address,hint});const[status]=metadata.get("grpc-status-details-bin");const declined=message2.startsWith("No connection established");

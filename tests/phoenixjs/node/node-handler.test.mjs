@@ -15,7 +15,7 @@ let response;
 const respond = (_, done) => done(null, response);
 
 const server = new grpc.Server();
-server.addService(handlerService, { connect: respond, checkOrigin: respond, join: respond, push: respond, leave: respond });
+server.addService(handlerService, Object.fromEntries(Object.keys(handlerService).map((name) => [name, respond])));
 const port = await promisify(server.bindAsync.bind(server))("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
 const Router = grpc.makeGenericClientConstructor(handlerService, "");
 const router = new Router(`127.0.0.1:${port}`, grpc.credentials.createInsecure(), { "grpc.enable_http_proxy": 0 });
