@@ -11,7 +11,7 @@ const services = ["router", "presence", "edge"];
 // The Compose files set these, mostly because the addresses and paths of a user's machine are wrong in a container.
 const setByFiles = [
   /^(id|listen|admin|agent|routers|join|http|advertise|revision|site|bridge)$/,
-  /^(demo|insecure|namespaces|watch_config|token_keys|token_secrets)$/,
+  /^(demo|insecure|fleet_auth|namespaces|watch_config|token_keys|token_secrets)$/,
   /^(grpc|gossip|tls|public_tls|proxy|dashboard|kubernetes)(_|$)/,
   /_(file|ca)$/,
 ];

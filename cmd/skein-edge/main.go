@@ -38,6 +38,7 @@ func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 		Name: name, ID: cfg.ID, Telemetry: tracingDemo(cfg),
 		Security: rpc.SecuritySettings{
 			TLS: cfg.TLS, Insecure: cfg.Insecure, Cluster: cfg.Cluster, FailureTimeout: cfg.FailureTimeout,
+			Gossip: cfg.Options,
 		},
 	}, start.Stderr)
 	if err != nil {

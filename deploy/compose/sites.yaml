@@ -42,6 +42,9 @@ x-edge: &edge
 
 x-member: &member
   <<: *site
+  # This demo has no keys, so every container in the network of a site may join its fleet and call its API.
+  SKEIN_FLEET_AUTH: none
+  SKEIN_API_KEYS: "[]"
   SKEIN_BRIDGE: redis://redis:6379
   SKEIN_GOSSIP: ":7946"
 

@@ -20,7 +20,7 @@
 #   discovery        finds services through the Kubernetes API instead of DNS
 #   haproxy          runs HAProxy in front of the edges
 #   http-api         enables the HTTP API of the routers, which needs api_keys
-#   insecure         disables TLS, for a network that only the fleet can reach
+#   insecure         disables TLS, for a private network; it needs fleet_auth and api_keys
 #   monitoring       metrics and alerts for the Prometheus Operator
 #
 # "make gen" generates the files that begin with "Source" from the Helm chart in deploy/helm.

@@ -7,6 +7,11 @@
 #   chgrp skein /etc/skein/fleet.yaml && chmod 0640 /etc/skein/fleet.yaml
 log_level: info
 
+# Without TLS, a fleet with api_keys or insecure also needs these lines. The group skein must be able to
+# read the file, which "skein keys gossip" creates. To add them to a running fleet, see docs/security.md.
+# fleet_auth: required
+# gossip_key_file: /etc/skein/gossip.key
+
 # An edge does not start without namespaces. Everybody could read this example, and only backends publish.
 # check_origin: ["https://app.example"]
 # namespaces:

@@ -2,7 +2,8 @@
 // scopes and, optionally, a list of topics. Only hashes of the keys are stored.
 //
 // A [Gate] checks the calls of a gRPC server. Callers with a certificate of the fleet may
-// make all calls. Callers with a key may make the calls that its scopes allow.
+// make all calls. Callers with a key may make the calls that its scopes allow. Without TLS,
+// the gossip key opens the calls between services, and no others; see [Fleet].
 package apikey
 
 import (
@@ -34,7 +35,7 @@ const (
 const (
 	Anyone Scope = "anyone" // neither a key nor a certificate, such as for health checks
 	AnyKey Scope = "any key"
-	Mesh   Scope = "mesh" // calls between services: a client certificate if the server uses TLS
+	Mesh   Scope = "mesh" // calls between services: a client certificate, or without TLS the gossip key
 )
 
 // Scopes returns the names of all scopes of keys.
@@ -60,7 +61,7 @@ type Key struct {
 
 // List contains the API keys of a service.
 type List struct {
-	APIKeys []Key `conf:"api-keys" reload:"true" stated:"true" usage:"API keys of backends, as a list of mappings; without keys and TLS, every caller that can connect may make all calls. An HTTP API without TLS therefore requires the list, where [] means that it is open, except on loopback in skein dev"`
+	APIKeys []Key `conf:"api-keys" reload:"true" stated:"true" usage:"API keys of backends, as a list of mappings; without keys and TLS, every caller that can connect may use the whole API. So insecure requires the list, and so does an HTTP API without TLS, except on loopback in skein dev; [] means that the API is open"`
 }
 
 // Omission returns the error for a configuration that has no [List], although the API at the address of an option

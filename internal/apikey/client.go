@@ -10,20 +10,21 @@ import (
 // Send returns a gRPC option that sends key with every call. The connection must be
 // encrypted or stay on this machine; Send does not check this.
 func Send(key string) grpc.DialOption {
-	return grpc.WithPerRPCCredentials(token(key))
+	return grpc.WithPerRPCCredentials(credential{header: "Bearer " + key})
 }
 
-type token string
+// credential is metadata for every call. gRPC only reads it.
+type credential map[string]string
 
 // GetRequestMetadata implements [google.golang.org/grpc/credentials.PerRPCCredentials].
-func (t token) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{header: "Bearer " + string(t)}, nil
+func (c credential) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return c, nil
 }
 
 // RequireTransportSecurity implements
 // [google.golang.org/grpc/credentials.PerRPCCredentials]. It returns false, because gRPC
 // treats loopback connections as insecure.
-func (token) RequireTransportSecurity() bool { return false }
+func (credential) RequireTransportSecurity() bool { return false }
 
 // Forward returns gRPC options that send the key of the current caller with each call. An
 // instance without a certificate uses them to call other instances of the same service on

@@ -65,14 +65,15 @@ type Gate struct {
 	rules    Rules
 	keys     *Current
 	tls      bool
+	fleet    Fleet
 	refusals *steps.RefusalLog
 }
 
 // Gate returns the gate of a server, which uses the keys that c has at the time of each call.
-// Without TLS, no caller has a certificate. Then every process that reaches the port may make
-// the calls between services and, unless there are keys, all other calls.
-func (c *Current) Gate(rules Rules, tls bool, refusals *steps.RefusalLog) *Gate {
-	return &Gate{rules: rules, keys: c, tls: tls, refusals: refusals}
+// Without TLS, no caller has a certificate. Then fleet decides about the calls between services,
+// and all other calls are open unless there are keys.
+func (c *Current) Gate(rules Rules, tls bool, fleet Fleet, refusals *steps.RefusalLog) *Gate {
+	return &Gate{rules: rules, keys: c, tls: tls, fleet: fleet, refusals: refusals}
 }
 
 // unknownTime is how long callers without a certificate or a known key have for a
@@ -97,15 +98,17 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 	return ctx, nil
 }
 
-// open reports whether callers need neither a certificate nor a key for a call.
+// open reports whether a caller needs neither a certificate nor an API key for a call.
 func (g *Gate) open(ctx context.Context, rule Rule) bool {
 	if g.tls {
 		return false
 	}
-	if g.keys.Keys().Len() == 0 {
-		return true
+
+	apiIsOpen := g.keys.Keys().Len() == 0
+	if rule.Scope == Mesh {
+		return g.fleet.admits(ctx, apiIsOpen)
 	}
-	return rule.Scope == Mesh && !grpccall.FromBackend(ctx)
+	return apiIsOpen
 }
 
 // Unary is a [grpc.UnaryServerInterceptor].
@@ -164,7 +167,8 @@ func (g *Gate) admit(ctx context.Context, method string) (pass, error) {
 	case g.open(ctx, rule):
 		return p, nil
 	case rule.Scope == Mesh:
-		return p, g.refuse(ctx, steps.RefusedNotMesh, p, codes.Unauthenticated, "this call is for services of the fleet: it needs a client certificate")
+		text := "this call is for services of the fleet: " + g.fleet.lack(ctx)
+		return p, g.refuse(ctx, steps.RefusedNotMesh, p, codes.Unauthenticated, text)
 	}
 
 	sent, ok := bearer(ctx)

@@ -22,7 +22,7 @@ var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a
 	{"Outbox", "database notify-database poll"},
 	{"Reloading", "watch-config"},
 	{"Fleet", "failure-timeout cluster site bridge redis-fleet gossip-* *-bytes"},
-	{"TLS", "tls-* public-tls-* insecure"},
+	{"TLS", "tls-* public-tls-* insecure fleet-auth"},
 	{"Rebalancing and draining", `group revision capacity advertise drain-* weight-wait high-*`},
 	{"Dashboard", "dashboard dashboard-*"},
 	{"Kubernetes", "kubernetes-*"},

@@ -75,6 +75,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 			State: cluster.StateJoining, Address: address, Version: version.Version,
 		},
 		Log: tel.Log, Meter: tel.Meter, Refusals: security.Refusals(), Tracker: tracker,
+		EdgesHaveKey: !cfg.Enabled() && cfg.Auth != "",
 	})
 	if err != nil {
 		return nil, err

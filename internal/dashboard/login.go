@@ -99,9 +99,9 @@ func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 		s = l.sessions.byToken(token)
 	}
 
-	// With a URL or an exposed port, only the option insecure allows a dashboard without a login.
-	localOnly := s != nil && s.anonymous && l.options.URL == ""
-	if err := hostcheck.Unproxied(r.Header); err != nil && localOnly && !hostcheck.Exposed(l.deps.Listener) {
+	// Only skein dashboard --no-login has an exposed port without a login.
+	localOnly := s != nil && s.anonymous && !hostcheck.Exposed(l.deps.Listener)
+	if err := hostcheck.Unproxied(r.Header); err != nil && localOnly {
 		reason := err.Error() + "; set api-keys or dashboard-oidc-issuer for a login, or open the dashboard without the proxy"
 		l.deps.Security.Refusals().Add(r.Context(), steps.RefusedNoKey, r.RemoteAddr, "dashboard login refused", "error", reason)
 		respond(w, http.StatusUnauthorized, sessionInfo{Reason: reason})

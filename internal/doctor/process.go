@@ -142,7 +142,8 @@ func gossip(f Fleet) []Finding {
 	return []Finding{newFinding(
 		checks.GossipWithoutKey, strings.Join(open, ", "), "gossip is not encrypted: "+strings.Join(open, ", "),
 		"Any host that can reach these ports can read the list of members, and join the fleet as a router.",
-		"Make a key with skein keys gossip, set --gossip-key-file on all members, and remove --insecure.",
+		"Make a key with skein keys gossip, and give it to all processes in gossip_key_file. "+
+			"Then change fleet_auth to optional and to required, with a rolling restart for each step.",
 	)}
 }
 

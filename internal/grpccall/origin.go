@@ -9,10 +9,7 @@ import (
 
 // A process that contains all services knows where each connection comes from. It marks the local
 // address, which TLS and gRPC pass on, and which no caller can choose.
-type (
-	ownAddress     struct{ net.Addr }
-	backendAddress struct{ net.Addr }
-)
+type ownAddress struct{ net.Addr }
 
 type marked struct {
 	net.Conn
@@ -27,10 +24,6 @@ func (c marked) LocalAddr() net.Addr { return c.local }
 // make all calls.
 func MarkOwn(c net.Conn) net.Conn { return marked{c, ownAddress{c.LocalAddr()}} }
 
-// MarkBackend marks a connection of a port that only backends and operators use. If they need
-// keys, the calls between services are closed too.
-func MarkBackend(c net.Conn) net.Conn { return marked{c, backendAddress{c.LocalAddr()}} }
-
 // IsOwn reports whether a connection comes from [MarkOwn].
 func IsOwn(c net.Conn) bool {
 	_, own := c.LocalAddr().(ownAddress)
@@ -38,15 +31,10 @@ func IsOwn(c net.Conn) bool {
 }
 
 // FromOwn reports whether a call came over a connection of [MarkOwn].
-func FromOwn(ctx context.Context) bool { return arrivedAt[ownAddress](ctx) }
-
-// FromBackend reports whether a call came over a connection of [MarkBackend].
-func FromBackend(ctx context.Context) bool { return arrivedAt[backendAddress](ctx) }
-
-func arrivedAt[A net.Addr](ctx context.Context) bool {
+func FromOwn(ctx context.Context) bool {
 	from, ok := peer.FromContext(ctx)
 	if ok {
-		_, ok = from.LocalAddr.(A)
+		_, ok = from.LocalAddr.(ownAddress)
 	}
 	return ok
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"slices"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -34,7 +33,7 @@ func (s Security) PrepareKeys(ctx context.Context, list apikey.List) (replace fu
 		return nil, errWouldOpen
 	}
 
-	keys, err := s.loadKeys(list)
+	keys, err := loadKeys(list)
 	if err != nil {
 		return nil, err
 	}
@@ -45,12 +44,9 @@ func (s Security) PrepareKeys(ctx context.Context, list apikey.List) (replace fu
 }
 
 // loadKeys returns nil for an empty list.
-func (s Security) loadKeys(list apikey.List) (*apikey.Keys, error) {
+func loadKeys(list apikey.List) (*apikey.Keys, error) {
 	if len(list.APIKeys) == 0 {
 		return nil, nil
-	}
-	if s.own != nil {
-		list.APIKeys = append(slices.Clip(list.APIKeys), *s.own)
 	}
 	return apikey.Load(list)
 }

@@ -15,6 +15,7 @@ import (
 )
 
 // localOnly returns the options of a server that trusts its callers only because it listens on loopback.
+// With insecure, the configuration states who may call, and a sidecar may forward the calls of services.
 func (s Security) localOnly() []grpc.ServerOption {
 	if s.refusals == nil || s.tls != nil || s.insecure {
 		return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/apikey"
 	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/gossipkey"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/telemetry"
@@ -21,11 +22,11 @@ import (
 type Security struct {
 	tls      *tlsfiles.Files   // nil for plaintext
 	keys     *apikey.Current   // nil in the zero value
-	own      *apikey.Key       // is accepted whenever other keys are; nil for none
 	ownKey   string            // see [SecuritySettings]
 	insecure bool              // plaintext connections to other machines are allowed
 	refusals *steps.RefusalLog // nil in the zero value
 	cluster  clusterCheck
+	fleet    apikey.Fleet  // zero with TLS
 	timeout  time.Duration // see [SecuritySettings]
 }
 
@@ -37,9 +38,9 @@ type SecuritySettings struct {
 	OwnKey   string // API key for the calls of this process without TLS; empty forwards the keys of callers
 	Cluster  string // name of the cluster; processes with other names are rejected. Empty calls and accepts all
 
-	// AcceptOwnKey adds OwnKey with the scope admin to a list that has keys, for services that call
-	// each other within one process.
-	AcceptOwnKey bool
+	// Without TLS, these authenticate the services of the fleet.
+	Gossip    gossipkey.Options
+	FleetAuth gossipkey.Auth
 
 	// FailureTimeout is the option failure_timeout, for the connections of [Security.Dialer]; 0 for its default.
 	FailureTimeout time.Duration
@@ -63,14 +64,14 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 		if err := security.tls.Observe(tel.Meter); err != nil {
 			return Security{}, err
 		}
+	} else {
+		security.fleet, err = apikey.NewFleet(s.Gossip, s.FleetAuth)
+		if err != nil {
+			return Security{}, err
+		}
 	}
 
-	if s.AcceptOwnKey {
-		hash := apikey.SHA256(s.OwnKey)
-		security.own = &apikey.Key{Name: "skein-dev-" + hash[:8], SHA256: hash, Scopes: []string{string(apikey.Admin)}}
-	}
-
-	keys, err := security.loadKeys(s.Keys)
+	keys, err := loadKeys(s.Keys)
 	if err != nil {
 		return Security{}, err
 	}
@@ -106,7 +107,7 @@ func (s Security) Gate(rules apikey.Rules) []grpc.ServerOption {
 	if s.refusals == nil {
 		return nil
 	}
-	gate := s.keys.Gate(rules, s.tls != nil, s.refusals)
+	gate := s.keys.Gate(rules, s.tls != nil, s.fleet, s.refusals)
 	return []grpc.ServerOption{grpccall.Tap(gate.Tap), grpccall.Unary(gate.Unary), grpccall.Stream(gate.Stream)}
 }
 
@@ -142,6 +143,7 @@ func (s Security) client(refusals *steps.RefusalLog) []grpc.DialOption {
 	}
 
 	options := append(s.cluster.client(), grpc.WithTransportCredentials(tlsfiles.Plaintext(s.insecure, refusals)))
+	options = append(options, s.fleet.Send()...)
 	if s.ownKey != "" {
 		return append(options, apikey.Send(s.ownKey))
 	}
@@ -150,7 +152,7 @@ func (s Security) client(refusals *steps.RefusalLog) []grpc.DialOption {
 
 // Trusted reports whether other servers of the fleet accept calls that this process makes
 // for itself. With API keys but without TLS, they accept only [apikey.Mesh] calls, because
-// this process has neither a certificate nor a key.
+// this process has neither a certificate nor an API key.
 func (s Security) Trusted() bool { return s.tls != nil || s.ownKey != "" || s.Open() }
 
 // Certificates returns when the certificates of the process expire; nil without TLS.

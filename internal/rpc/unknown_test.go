@@ -43,15 +43,16 @@ func TestUnknownCallersCannotSendSlowly(t *testing.T) {
 	})
 }
 
-// Without TLS, edges and routers have neither a certificate nor a key. Their streams
+// Without TLS, edges and routers have neither a certificate nor an API key. Their streams
 // ended after two seconds when API keys were configured for backends.
 func TestKeysOfBackendsDoNotEndStreamsOfTheFleet(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		_, sha := apikey.Make()
 		settings := rpc.SecuritySettings{Keys: apikey.List{APIKeys: []apikey.Key{{Name: "chat", SHA256: sha, Scopes: []string{"publish"}}}}}
+		settings.Gossip.GossipKeys, settings.FleetAuth = []string{oldGossipKey}, "required"
 		s := startWith(t, settings, apikey.Rules{healthv1.Health_Watch_FullMethodName: {Scope: apikey.Mesh}})
 		defer s.stop()
-		conn := s.client(rpc.SecuritySettings{})
+		conn := s.client(rpc.SecuritySettings{Gossip: settings.Gossip})
 		defer conn.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

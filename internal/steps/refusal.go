@@ -30,7 +30,7 @@ const (
 
 // Reasons for rejecting a call.
 const (
-	RefusedNotMesh    Refusal = "not_mesh"    // a call between services, without a certificate
+	RefusedNotMesh    Refusal = "not_mesh"    // a call between services, without a certificate or the gossip key
 	RefusedNoKey      Refusal = "no_key"      // neither a certificate nor an API key
 	RefusedUnknownKey Refusal = "unknown_key" // an API key that is not configured
 	RefusedScope      Refusal = "scope"       // an API key that may not make this call

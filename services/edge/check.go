@@ -17,5 +17,10 @@ func CheckSecrets(ctx context.Context, cfg Config) error {
 	if err == nil {
 		_, err = tokens.Prepare(ctx, cfg.Sockets.Config)
 	}
+
+	if !cfg.TLS.Enabled() {
+		_, unreadable := cfg.Options.Read()
+		err = errors.Join(err, unreadable)
+	}
 	return errors.Join(err, handleraddr.Check(cfg.Settings))
 }

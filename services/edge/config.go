@@ -11,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/internal/cluster/seeds"
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/gossipkey"
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/internal/tlsfiles"
@@ -39,9 +40,10 @@ type Config struct {
 
 	TraceClients bool `conf:"trace-clients" usage:"trust the trace context that clients send in the header or URL parameter traceparent; clients can then force the recording of their requests"`
 
-	Insecure bool `conf:"insecure" usage:"allow gRPC without TLS to routers and presence instances on other machines"`
+	Insecure bool `conf:"insecure" usage:"allow gRPC without TLS to routers and presence instances on other machines; the edge then authenticates with the gossip key"`
 	tlsfiles.TLS
 	tlsfiles.Public
+	gossipkey.Options // are read only without TLS
 
 	failure.Option
 	Sockets
@@ -186,7 +188,7 @@ func (c Config) Validate() error {
 	callouts.ConnectTimeout = 1
 	problems.Add(c.validateMounts(check), callouts.Validate(), c.draining().Validate(), c.RefusalThrottle.Validate(),
 		c.Sockets.Config.Validate(), c.Settings.Validate(), c.Config.Validate(),
-		c.TLS.Validate(), c.Public.Validate())
+		c.TLS.Validate(), c.Public.Validate(), c.Options.Validate())
 	return problems.Err()
 }
 

@@ -252,7 +252,7 @@ func TestConfig(t *testing.T) {
 	if err := open.Validate(); err == nil || !strings.Contains(err.Error(), "insecure") {
 		t.Errorf("got %v", err)
 	}
-	open.Insecure = true
+	open.Insecure, open.Auth = true, "none"
 	if err := open.Validate(); err != nil {
 		t.Error(err)
 	}

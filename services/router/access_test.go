@@ -37,7 +37,8 @@ func (d *doors) secure(protected bool) func(t *testing.T) rpc.Security {
 	return func(t *testing.T) rpc.Security {
 		t.Helper()
 		d.keys, d.log = map[string]string{}, &testkit.Log{}
-		settings := rpc.SecuritySettings{}
+		settings := rpc.SecuritySettings{FleetAuth: "required"}
+		settings.Gossip.GossipKeys = []string{"AAAAAAAAAAAAAAAAAAAAAA=="}
 		for _, k := range []apikey.Key{
 			{Name: "publisher", Scopes: []string{"publish"}},
 			{Name: "listener", Scopes: []string{"subscribe", "inspect"}},
@@ -258,14 +259,14 @@ func TestRefusedCallsAreLoggedWithoutTheKey(t *testing.T) {
 	})
 }
 
-// Without TLS there are no certificates. Services connect to each other without a key,
+// Without TLS there are no certificates. Services connect to each other with the gossip key,
 // and a router passes the key of its caller on to other routers.
 func TestAPIKeysWithoutTLS(t *testing.T) {
 	d := &doors{}
 	inSecureFleet(t, 2, d.secure(false), func(t *testing.T, f *fleet) {
 		conn := d.outsider(t, f, f.nodes[0])
 		for call, want := range map[string]codes.Code{
-			"attach": codes.OK, "topic": codes.OK, "subscribe": codes.OK, "publish": codes.PermissionDenied,
+			"attach": codes.Unauthenticated, "topic": codes.OK, "subscribe": codes.OK, "publish": codes.PermissionDenied,
 		} {
 			if err := tries[call](d.as(t, "listener"), conn); codeOf(err) != want {
 				t.Errorf("%s: %v, want %v", call, err, want)

@@ -100,9 +100,9 @@ func (c Config) validateHTTP() error {
 }
 
 // omittedKeys returns an error if the HTTP API is open although nobody has said so. With TLS, it rejects callers
-// without a key even if there are no keys.
+// without a key even if there are no keys. With insecure, the omission is reported for gRPC.
 func (c Config) omittedKeys() error {
-	if c.HTTP == "" || c.Enabled() || !c.Omits("api-keys") {
+	if c.HTTP == "" || c.Enabled() || c.Insecure || !c.Omits("api-keys") {
 		return nil
 	}
 	return apikey.Omission("http", c.HTTP)

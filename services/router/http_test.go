@@ -306,7 +306,7 @@ func TestHTTPAddressWithoutTLS(t *testing.T) {
 		if err := cfg.Validate(); good != (err == nil) || !good && !strings.HasPrefix(err.Error(), "http: ") {
 			t.Errorf("%q: %v", address, err)
 		}
-		cfg.HTTP, cfg.Insecure = "0.0.0.0:5002", true
+		cfg.HTTP, cfg.Insecure, cfg.Auth = "0.0.0.0:5002", true, "none"
 		if err := cfg.Validate(); err != nil {
 			t.Error(err)
 		}

@@ -22,6 +22,7 @@ import (
 
 func (f *fleet) reloadKeys(keys ...apikey.Key) error {
 	f.config.APIKeys = keys
+	f.config.Auth = "none" // the option applies only at the start, but a fleet with keys must state it
 	return f.nodes[0].Reload(f.t.Context(), f.config)
 }
 

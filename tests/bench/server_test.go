@@ -108,7 +108,8 @@ func (c contender) addRouter(t *testing.T, s *server, through gateway) *process.
 	} else {
 		args = append(args, "--join", s.gossip)
 	}
-	p := process.New(t, id, filepath.Join(c.folder, "skein-router"), a[0], args...).With(maxProcs())
+	p := process.New(t, id, filepath.Join(c.folder, "skein-router"), a[0], args...)
+	p.With(maxProcs(), "SKEIN_FLEET_AUTH=none") // a variable, because earlier releases reject the flag
 	s.routers, s.http = append(s.routers, p), append(s.http, a[2])
 	return p
 }

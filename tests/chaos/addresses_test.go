@@ -43,7 +43,8 @@ func TestRoutersKnowTheirAddresses(t *testing.T) {
 				namespaces.IP(t, "-n "+r.name+" addr add "+first+" dev lo")
 			}
 			for i, r := range routers {
-				r.prepare(t, "skein-router", r.name, "--insecure", "--grpc", "0.0.0.0:5000", "--gossip", "0.0.0.0:7946",
+				r.prepare(t, "skein-router", r.name, "--insecure", process.GossipKey, process.RequireKey, process.OpenAPI,
+					"--grpc", "0.0.0.0:5000", "--gossip", "0.0.0.0:7946",
 					"--admin", r.address+":"+adminPort, "--join", addresses(routers, "7946"),
 					"--grpc-advertise", c.advertised[i])
 				if r.Launch(t); i == 0 || c.advertised[i] != nowhere { // the first is alone, and so is ready
@@ -97,7 +98,8 @@ func TestFirstRouterCorrectsItsAddress(t *testing.T) {
 				if c.shared {
 					namespaces.IP(t, "-n "+r.name+" route add 10.5.0.0/24 dev eth0")
 				}
-				r.prepare(t, "skein-router", r.name, "--insecure", "--grpc", "[::]:5000", "--gossip", "[::]:7946",
+				r.prepare(t, "skein-router", r.name, "--insecure", process.GossipKey, process.RequireKey, process.OpenAPI,
+					"--grpc", "[::]:5000", "--gossip", "[::]:7946",
 					"--admin", r.address+":"+adminPort, "--join", addresses(routers, "7946"))
 				r.Launch(t)
 				r.AwaitReady(t)

@@ -63,7 +63,9 @@ func (p plan) start(t *testing.T) *fleet {
 		f.routers = append(f.routers, r)
 		gossip = append(gossip, h.address+":7946")
 	}
-	f.join = []string{"--insecure", "--join", strings.Join(gossip, ",")}
+	f.join = []string{
+		"--insecure", process.GossipKey, process.RequireKey, process.OpenAPI, "--join", strings.Join(gossip, ","),
+	}
 	for _, r := range f.routers {
 		f.prepareRouter(t, r, r.name, r.proxy.address)
 		r.Launch(t)
@@ -98,7 +100,7 @@ func (f *fleet) newEdge(t *testing.T) *member {
 	h := f.network.add(t, fmt.Sprintf("edge-%d", i+1))
 	e := &member{host: h, proxy: newProxy(t, fmt.Sprintf("%s:%d", gateway, 5200+i), h.address+":4000")}
 	e.prepare(t, "skein-edge", e.name, slices.Concat([]string{
-		"--insecure", "--listen", e.address + ":4000", "--admin", ":" + adminPort, "--agent", e.address + ":4002",
+		"--insecure", process.GossipKey, "--listen", e.address + ":4000", "--admin", ":" + adminPort, "--agent", e.address + ":4002",
 		"--routers", strings.Join(routers, ","), "--drain-delay", "100ms", "--drain-spread", "1s", "--drain-wait", "1s",
 	}, tokenFlags(t), f.edgeFlags)...)
 	e.Descriptors(f.descriptors)

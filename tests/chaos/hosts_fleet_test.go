@@ -41,7 +41,7 @@ func startHostFleet(t *testing.T, p hostPlan, logs string) *hostFleet {
 	newSwitch(t)
 	f := &hostFleet{hostPlan: p, folder: t.TempDir()}
 	t.Cleanup(func() { f.saveLogs(t, logs) })
-	f.write(t, "skein.yaml", "api_keys: []",
+	f.write(t, "skein.yaml", "api_keys: []", "fleet_auth: required",
 		"namespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 1000, ttl: 1h}}]")
 	for _, services := range p.services() {
 		f.add(services)
@@ -107,10 +107,12 @@ func (f *hostFleet) configure(t *testing.T, m *machine) {
 		edgeService: {
 			"--config", config, "--routers", f.list(routerService, "5000"), "--listen", at(socketPort), "--agent", at("4002"),
 		},
-		presenceService: {"--join", seeds, "--grpc", at("6000"), "--gossip", at("7947"), "--dashboard", ""},
+		presenceService: {
+			"--config", config, "--join", seeds, "--grpc", at("6000"), "--gossip", at("7947"), "--dashboard", "",
+		},
 	} {
 		m.commands[service] = append([]string{
-			process.Built(t, "skein-"+service), "--insecure",
+			process.Built(t, "skein-"+service), "--insecure", process.GossipKey,
 			"--id", fmt.Sprintf("%s-%d", service, m.number), "--admin", ":" + adminPorts[service],
 		}, flags...)
 	}

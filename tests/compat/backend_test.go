@@ -22,7 +22,7 @@ func startBackend(t *testing.T, f *fleet) (finish func()) {
 	t.Helper()
 	const topics = 8 // so that each router owns some
 
-	c, err := client.New(f.grpc, client.Options{})
+	c, err := client.New(f.grpc, client.Options{APIKey: f.apiKey})
 	if err != nil {
 		t.Fatal(err)
 	}

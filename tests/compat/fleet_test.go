@@ -28,6 +28,7 @@ type fleet struct {
 	grpc, http, clients []string           // addresses of the routers and the edges
 	presence, dashboard string             // addresses of the presence instance
 	file                string             // with the configuration of all processes
+	apiKey              string             // of backends; empty if the API is open
 }
 
 // startFleet starts the programs of a folder with one configuration file.

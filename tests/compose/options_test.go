@@ -16,7 +16,7 @@ import (
 
 // setByFiles matches the options that a container does not take from .env: addresses, ids, paths and namespaces.
 var setByFiles = regexp.MustCompile(`^(id|listen|admin|agent|routers|join|http|advertise|revision|site|bridge)$` +
-	`|^(insecure|namespaces|watch_config|token_keys|token_secrets)$` +
+	`|^(insecure|fleet_auth|namespaces|watch_config|token_keys|token_secrets)$` +
 	`|^(grpc|gossip|tls|public_tls|proxy|dashboard|kubernetes)(_|$)` +
 	`|_(file|ca)$`)
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/conf"
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // Program is the function that main calls with the arguments, environment and standard
@@ -43,7 +44,7 @@ func reloads(t *testing.T, run Program) {
 		}
 	}
 	write("watch_config: true\n")
-	whileReady(t, run, []string{"--config", path}, func(admin string) {
+	whileReady(t, run, []string{"--config", path, process.GossipKey, process.RequireKey}, func(admin string) {
 		write("watch_config: true\napi_keys: [{name: chat, scopes: [publish], sha256: " + strings.Repeat("ab", 32) + "}]\n")
 		applied := regexp.MustCompile(`skein_config_reloads_total\{.*result="applied".*\} 1\n`)
 		if !eventually(func() bool { _, page := get(t, "http://"+admin+"/metrics"); return applied.Match(page) }) {

@@ -30,7 +30,7 @@ func chartValues() map[string]string {
 		"discovery":      "--set=discovery=kubernetes",
 		"haproxy":        "--set=haproxy.enabled=true",
 		"http-api":       "--set=router.settings.http=:5002",
-		"insecure":       "--set=tls=insecure",
+		"insecure":       "--values=tests/deploy/testdata/insecure.yaml",
 		"monitoring":     "--set=monitoring.enabled=true",
 	}
 }
@@ -196,6 +196,9 @@ func overlay(t *testing.T, components []string, more string) string {
 	text := "resources: [" + base + "]\ncomponents:\n  - " + relative(t, dir, "tests/deploy/testdata/rules") + "\n"
 	for _, c := range components {
 		text += "  - " + base + "/" + c + "\n"
+		if c == "insecure" {
+			text += "  - " + relative(t, dir, "tests/deploy/testdata/insecure") + "\n"
+		}
 	}
 	if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text+more), 0o600); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -71,18 +72,52 @@ func TestChartRefusesTheOmissionsThatTheProgramsRefuse(t *testing.T) {
 		{`supabase: true, namespaces: [{topics: "a:*", join: open, push: deny}]`, `{topics: "realtime:*"`},
 		{`supabase: true, namespaces: [{topics: "*", join: open, push: deny}]`, ""},
 		{`supabase: true, namespaces: [{topics: "realtime:a", join: open, push: deny}]`, ""},
-		{`namespaces: [], http: "127.0.0.1:5002"`, "`api_keys: []`"},
-		{`namespaces: [], http: "127.0.0.1:5002", api_keys: []`, ""},
 	} {
 		file := "{" + c.settings + "}"
 		for source, got := range map[string]string{
-			"the chart":    refusal(t, "{tls: insecure, settings: "+file+"}"),
+			"the chart":    refusal(t, "{settings: "+file+"}"),
 			"the programs": rejection(t, "skein-edge", file) + rejection(t, "skein-router", file),
 		} {
 			if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 				t.Errorf("%s: %s printed %q, want %q", file, source, got, c.want)
 			}
 		}
+	}
+}
+
+func TestChartWithoutTLSRefusesWhatTheProgramsRefuse(t *testing.T) {
+	t.Parallel()
+	const common = `namespaces: [], insecure: true, gossip_keys: ["AAAAAAAAAAAAAAAAAAAAAA=="], `
+
+	for settings, want := range map[string]string{
+		`api_keys: []`:                       "fleet_auth: required",
+		`fleet_auth: required`:               "`api_keys: []`",
+		`fleet_auth: required, api_keys: []`: "",
+	} {
+		file := "{" + common + settings + "}"
+		for source, got := range map[string]string{
+			"the chart": refusal(t, "{tls: insecure, settings: "+file+"}"),
+			"routers":   rejection(t, "skein-router", file),
+			"presence":  rejection(t, "skein-presence", file),
+		} {
+			if (got == "") != (want == "") || !strings.Contains(got, want) {
+				t.Errorf("%s: %s printed %q, want %q", file, source, got, want)
+			}
+		}
+	}
+}
+
+// Each step of fleet_auth is an upgrade, in which no client should have to reconnect.
+func TestFleetAuthDoesNotReplaceEdges(t *testing.T) {
+	t.Parallel()
+	render := func(auth string) map[string]any {
+		args := []string{"template", "skein", "deploy/helm/skein", "--no-hooks", chartValues()["insecure"]}
+		return objects(t, helm(t, append(args, "--set=settings.fleet_auth="+auth)...))
+	}
+
+	got := changed(render("optional"), render("required"))
+	if want := []string{"Deployment skein-presence", "Deployment skein-router"}; !slices.Equal(got, want) {
+		t.Errorf("%q have changed, want %q", got, want)
 	}
 }
 
@@ -111,7 +146,7 @@ func TestChartFindsRulesWhereverUsersPutThem(t *testing.T) {
 		{`edge: {env: [{name: SKEIN_NAMESPACES, value: "- topics: a"}]}`, "(?s)join is missing.*push is missing"},
 		{
 			`{tls: insecure, settings: {token_jwks: "https://id.example", http: ":5002"}}`,
-			"(?s)edge: namespaces.*edge: connect.*edge: token_audience.*router: api_keys",
+			"(?s)edge: namespaces.*edge: connect.*edge: token_audience.*router, presence: api_keys",
 		},
 	} {
 		got := refusal(t, c.values)

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -66,22 +67,27 @@ router:
 	}
 
 	return map[string][]string{
-		"defaults":       nil,
-		"every key":      everyKey,
-		"every part":     {everyPart, "--set=autoscaling.enabled=true,discovery=kubernetes"},
-		"two files":      {"--values=deploy/helm/application.yaml", file},
-		"without reload": {file, "--set=reload.enabled=false,tls=insecure"},
-		"own file":       {file, "--set=edge.settings.config=/own/skein.yaml"},
+		"defaults":   nil,
+		"every key":  everyKey,
+		"every part": {everyPart, "--set=autoscaling.enabled=true,discovery=kubernetes"},
+		"two files":  {"--values=deploy/helm/application.yaml", file},
+		"without reload": {file, "--set=reload.enabled=false,tls=insecure", "--set-json=settings.api_keys=[]",
+			"--set=router.settings.fleet_auth=optional,presence.settings.fleet_auth=optional"},
+		"own file": {file, "--set=edge.settings.config=/own/skein.yaml"},
 		"flags": {file, "--set=edge.settings.max_connections=2000000,edge.resources.limits=null",
 			"--set-string=settings.cluster=007",
 			"--set-file=settings.namespaces=" + yamlFile(t, `- {topics: "b:{sub}", push: deny}`)},
 	}
 }
 
+// drainHook matches the preStop hook of the edges of 0.15.0, whose job SIGTERM does.
+var drainHook = regexp.MustCompile(` +lifecycle:\n +preStop:\n +httpGet: \{path: /drain.*\n`)
+
 // configured returns the objects of a chart, without the files that it only copies from other folders.
 func configured(t *testing.T, chart string, args []string) map[string]any {
 	t.Helper()
 	manifests := helm(t, slices.Concat([]string{"template", "skein", chart, "--set=image.tag=a"}, args)...)
+	manifests = drainHook.ReplaceAllString(manifests, "")
 	lines := slices.DeleteFunc(strings.Split(manifests, "\n"), func(line string) bool {
 		return strings.Contains(line, "skein-mesh.io/config:") // the checksum of such a file
 	})

@@ -117,7 +117,8 @@ func startConnected(t *testing.T, fleet, secure bool) *connected {
 		s.processes = append(s.processes, p)
 	}
 	if fleet {
-		start("skein-router", a[4], []string{"--gossip", a[7]}, ofRouter, rules)
+		common = append(common, process.GossipKey)
+		start("skein-router", a[4], []string{"--gossip", a[7], process.RequireKey}, ofRouter, rules)
 		start("skein-presence", a[5], []string{"--grpc", a[3], "--gossip", a[8], "--join", a[7], "--dashboard", ""})
 		start("skein-edge", a[6], []string{"--routers", a[2], "--agent", ""}, ofEdge, rules)
 	} else {

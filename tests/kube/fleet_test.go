@@ -50,7 +50,11 @@ patches:
 `
 
 // fleet is a fleet in the namespace skein.
-type fleet struct{ *node }
+type fleet struct {
+	*node
+
+	insecure bool // it has no TLS, and an open API
+}
 
 // TestFleet installs a fleet like docs/kubernetes.md, and changes it while clients are
 // connected.
@@ -68,7 +72,7 @@ func TestFleet(t *testing.T) {
 func prepare(t *testing.T) *fleet {
 	t.Helper()
 	c := startCluster(t)
-	f := &fleet{startNode(t, c)}
+	f := &fleet{node: startNode(t, c)}
 	serveDNS(t, c)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -140,10 +144,15 @@ func (f *fleet) logPods(t *testing.T) {
 
 // access returns the flags of skein for the fleet.
 func (f *fleet) access() []string {
-	return []string{
-		"--router", f.addresses("skein-router", "5000"), "--presence", f.addresses("skein-presence", "6000"), "--tls-server-name", "skein.internal",
-		"--tls-cert", f.dir + "/certs/skein-operator.crt", "--tls-key", f.dir + "/certs/skein-operator.key", "--tls-ca", f.dir + "/certs/ca.crt",
+	addresses := []string{
+		"--router", f.addresses("skein-router", "5000"), "--presence", f.addresses("skein-presence", "6000"),
 	}
+	if f.insecure {
+		return addresses
+	}
+	return append(addresses, "--tls-server-name", "skein.internal",
+		"--tls-cert", f.dir+"/certs/skein-operator.crt", "--tls-key", f.dir+"/certs/skein-operator.key", "--tls-ca", f.dir+"/certs/ca.crt",
+	)
 }
 
 // skein runs a command of skein, and decodes its output.

@@ -56,6 +56,31 @@ func TestHelm(t *testing.T) {
 	traffic.MissedNothing(t, run.Finish(t))
 }
 
+// TestHelmWithoutTLS closes a fleet by an upgrade that replaces no edge, and then updates the edges, which need the
+// gossip key from then on.
+func TestHelmWithoutTLS(t *testing.T) {
+	f := prepare(t)
+	f.insecure = true
+	file := f.write(t, "values.yaml", []byte("tls: insecure\ndiscovery: kubernetes\n"+
+		"haproxy: {enabled: true, maxClients: 5000}\nsettings: "+openTopics))
+
+	var edges []*pod
+	for _, auth := range []string{"optional", "required"} {
+		edges = f.of("skein-edge")
+		old := slices.Concat(f.of("skein-router"), f.of("skein-presence"))
+		f.tool(t, "helm", "skein", "upgrade", "--install", "skein", chart(), "-f", file,
+			"--set-json", "settings.api_keys=[]", "--set", "settings.fleet_auth="+auth)
+		f.awaitAvailable(t)
+		f.awaitStopped(t, old)
+	}
+	replaced := func(p *pod) bool { return !slices.Contains(f.of("skein-edge"), p) }
+	if slices.ContainsFunc(edges, replaced) {
+		t.Error("the change of fleet_auth has replaced an edge")
+	}
+
+	f.testUpdate(t)
+}
+
 // TestHelmKeepsTheNumberOfEdges runs commands of Helm while the number of edges changes. Without
 // server-side, Helm patches objects like its version 3.
 func TestHelmKeepsTheNumberOfEdges(t *testing.T) {

@@ -10,3 +10,12 @@ const (
 	// OpenAPI lets backends call skein serve, or the HTTP API of a router, without a key.
 	OpenAPI = "--api-keys=[]"
 )
+
+// A fleet without TLS needs these flags if it has API keys or insecure.
+const (
+	// GossipKey is for routers, presence instances and edges.
+	GossipKey = "--gossip-keys=wB0kq1uVd3y7mXo8Zr5TgJ2cLh9NfE4sPaY6iKvQxUM="
+
+	// RequireKey is for routers and presence instances.
+	RequireKey = "--fleet-auth=required"
+)

@@ -28,6 +28,8 @@ func fleetWith(t *testing.T, processes ...string) (f doctor.Fleet) {
 		asEdge := edge.Default()
 		if strings.HasPrefix(line, "e") {
 			cfg, rules.Service, flags = &asEdge, "edge", append(flags, "--token-secrets=secret.key")
+		} else {
+			flags = append(flags, "--fleet-auth=none")
 		}
 		source := conf.Source{Args: flags, Getenv: func(string) string { return "" }, Draft: true}
 		if err := conf.Load(cfg, source); err != nil {

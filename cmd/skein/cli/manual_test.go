@@ -67,7 +67,7 @@ func documentedYAML(t *testing.T) map[string][]string {
 	return found
 }
 
-// A configuration with namespaces must state all its rules. Only the API key is the reader's own.
+// A configuration with namespaces must state all its rules. Only the keys are the reader's own.
 func TestDocumentedYAMLIsValid(t *testing.T) {
 	ownKey := `api_keys: [{name: app, scopes: [publish], sha256: "` + strings.Repeat("5a", 32) + "\"}]\n"
 	statesKeys := regexp.MustCompile(`(?m)^api_keys:`)
@@ -78,6 +78,10 @@ func TestDocumentedYAMLIsValid(t *testing.T) {
 			excerpt := !strings.Contains(text, "namespaces:")
 			if !excerpt && !statesKeys.MatchString(text) {
 				text = ownKey + text
+			}
+
+			if !strings.Contains(text, "fleet_auth:") { // most pages are for skein serve, or for a fleet with TLS
+				text = "fleet_auth: none\n" + text
 			}
 
 			path := filepath.Join(t.TempDir(), "skein.yaml")

@@ -26,6 +26,7 @@ x-settings: &settings
 
 x-member: &member
   <<: *settings
+  SKEIN_FLEET_AUTH: none   # the services have no key to show each other; never copy this line to production
   SKEIN_GOSSIP: ":7946"
   SKEIN_JOIN: router:7946
 

@@ -6,8 +6,8 @@ image:
 # Where the certificates for gRPC between services come from:
 #   secrets        Secrets that you create: skein-router-tls, skein-presence-tls, skein-edge-tls
 #   cert-manager   cert-manager (https://cert-manager.io) creates and renews them
-#   insecure       no TLS. Use it only in a network that no other pod can reach, or that is
-#                  encrypted below the pods
+#   insecure       no TLS. Use it only in a network that nobody else can read, or that is
+#                  encrypted below the pods. The settings must state fleet_auth and api_keys
 tls: secrets
 
 # How services find each other: dns, or kubernetes, if your DNS lists new pods late.

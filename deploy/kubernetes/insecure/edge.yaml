@@ -9,6 +9,8 @@ spec:
         - name: edge
           env:
             - {name: SKEIN_INSECURE, value: "true"}
+            - name: SKEIN_GOSSIP_KEYS   # without a certificate, an edge authenticates with this key
+              valueFrom: {secretKeyRef: {name: skein-gossip, key: keys}}
             - {name: SKEIN_TLS_CERT, $patch: delete}
             - {name: SKEIN_TLS_KEY, $patch: delete}
             - {name: SKEIN_TLS_CA, $patch: delete}

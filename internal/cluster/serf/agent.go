@@ -11,6 +11,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/gossipkey"
 )
 
 // Timeouts of gossip. By default, the failure of a member is detected within about two seconds. The
@@ -83,15 +84,14 @@ func listConfig(c Config) (*memberlist.Config, error) {
 	list.Label = c.Cluster
 	list.Transport = c.Transport
 
-	keys, err := c.keys()
-	if c.KeyFile != "" {
-		keys, err = readKeys(c.KeyFile)
-	}
+	keys, err := c.Read()
 	if err != nil {
 		return nil, err
 	}
 
 	if len(keys) > 0 {
+		list.GossipVerifyIncoming = !c.Auth.AcceptsStrangers()
+		list.GossipVerifyOutgoing = c.Auth != gossipkey.None
 		list.Keyring, err = memberlist.NewKeyring(keys, keys[0])
 		if err != nil {
 			return nil, fmt.Errorf("gossip-keys: %w", err)

@@ -8,15 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/hashicorp/memberlist"
-
-	"github.com/skein-mesh/skein/internal/keyfile"
 )
-
-// maxKeys is the maximum number of keys. For each packet, a member tries its keys one
-// after the other.
-const maxKeys = 8
 
 // NewKey returns a new key in the format of settings and files: 32 random bytes in
 // base64.
@@ -30,58 +22,6 @@ func NewKey() string {
 func FormatKeys(keys ...string) string {
 	return "# Gossip keys, one per line. The first key encrypts, and all keys decrypt. skein keys rotate rewrites this file.\n" +
 		strings.Join(keys, "\n") + "\n"
-}
-
-// decodeKey decodes one key. Its errors never contain the key.
-func decodeKey(encoded string) ([]byte, error) {
-	key, err := base64.StdEncoding.DecodeString(encoded)
-	if err == nil {
-		err = memberlist.ValidateKey(key)
-	}
-	if err != nil {
-		return nil, errors.New("must be 16, 24 or 32 bytes in base64")
-	}
-	return key, nil
-}
-
-// parseKeys parses the content of a key file: one key per line, and comments that begin
-// with "#".
-func parseKeys(text []byte) ([][]byte, error) {
-	var keys [][]byte
-	number := 0
-	for line := range strings.Lines(keyfile.Text(text)) {
-		number++
-		line = keyfile.Value([]byte(line))
-		if line == "" || line[0] == '#' {
-			continue
-		}
-
-		if err := keyfile.CheckSecret(line); err != nil {
-			return nil, fmt.Errorf("line %d %w", number, err)
-		}
-		key, err := decodeKey(line)
-		if err != nil {
-			return nil, fmt.Errorf("line %d: a key %w", number, err)
-		}
-		keys = append(keys, key)
-	}
-
-	if len(keys) == 0 || len(keys) > maxKeys {
-		return nil, fmt.Errorf("the file must contain 1 to %d keys, but contains %d", maxKeys, len(keys))
-	}
-	return keys, nil
-}
-
-func readKeys(path string) ([][]byte, error) {
-	text, err := keyfile.Read(path)
-	if err != nil {
-		return nil, fmt.Errorf("gossip-key-file: %w", err)
-	}
-	keys, err := parseKeys(text)
-	if err != nil {
-		return nil, fmt.Errorf("gossip-key-file: %s: %w", path, err)
-	}
-	return keys, nil
 }
 
 // writeKeys replaces the file in one step. If the process is killed, the file contains

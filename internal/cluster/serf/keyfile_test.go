@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/skein-mesh/skein/internal/gossipkey"
 )
 
 func TestParseKeys(t *testing.T) {
@@ -27,7 +29,7 @@ func TestParseKeys(t *testing.T) {
 		"no base64":               {a + "\nsecret!", 0, "line 2"},
 		"short":                   {"c2tlaW4=", 0, "line 1"},
 	} {
-		keys, err := parseKeys([]byte(test.text))
+		keys, err := gossipkey.Parse([]byte(test.text))
 		if (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) || len(keys) != test.keys {
 			t.Errorf("%s: %d keys, %v", name, len(keys), err)
 		}
@@ -44,11 +46,11 @@ func TestKeysAreReadAsWritten(t *testing.T) {
 			n := rapid.SampledFrom([]int{16, 24, 32}).Draw(t, "length")
 			return rapid.SliceOfN(rapid.Byte(), n, n).Draw(t, "key")
 		})
-		keys := rapid.SliceOfN(key, 1, maxKeys).Draw(t, "keys")
+		keys := rapid.SliceOfN(key, 1, gossipkey.Max).Draw(t, "keys")
 		if err := writeKeys(path, keys); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readKeys(path); err != nil || !reflect.DeepEqual(got, keys) {
+		if got, err := gossipkey.ReadFile(path); err != nil || !reflect.DeepEqual(got, keys) {
 			t.Fatalf("wrote %v, read %v, %v", keys, got, err)
 		}
 	})
@@ -62,7 +64,7 @@ func FuzzParseKeys(f *testing.F) {
 	f.Add([]byte(FormatKeys(NewKey())))
 	f.Add([]byte("#\n\r\n= =\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		keys, err := parseKeys(text)
+		keys, err := gossipkey.Parse(text)
 		if err != nil {
 			return
 		}
@@ -70,7 +72,7 @@ func FuzzParseKeys(f *testing.F) {
 		for _, key := range keys {
 			encoded = append(encoded, base64.StdEncoding.EncodeToString(key))
 		}
-		if again, err := parseKeys([]byte(FormatKeys(encoded...))); err != nil || !reflect.DeepEqual(again, keys) {
+		if again, err := gossipkey.Parse([]byte(FormatKeys(encoded...))); err != nil || !reflect.DeepEqual(again, keys) {
 			t.Errorf("%v became %v, %v", keys, again, err)
 		}
 	})

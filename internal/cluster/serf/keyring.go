@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/skein-mesh/skein/internal/gossipkey"
 )
 
 // Step is a step of a key rotation. Every member executes all steps.
@@ -54,10 +56,12 @@ func keyID(key []byte) string {
 type keyring struct {
 	ring *memberlist.Keyring // nil without encryption
 	file string              // "" if the keys are in the configuration
+
+	fixed bool // only a restart may change the keys
 }
 
 // respond executes a request and returns the response. Requests come from the network, but
-// only from members with a key.
+// only from members with a key, unless the keys are fixed.
 func (k keyring) respond(payload []byte) []byte {
 	var request keyRequest
 	err := json.Unmarshal(payload, &request)
@@ -81,6 +85,10 @@ func (k keyring) respond(payload []byte) []byte {
 func (k keyring) do(r keyRequest) error {
 	if k.ring == nil {
 		return errors.New("gossip is not encrypted here: set gossip-key-file on every member and restart them")
+	}
+	if k.fixed {
+		return errors.New("a rotation needs TLS, because edges would miss it, and gossip that rejects strangers: " +
+			"replace the key with three rolling restarts")
 	}
 	if k.file == "" {
 		return errors.New("the keys are in gossip-keys, so a restart would restore the old ones: use gossip-key-file")
@@ -121,7 +129,7 @@ func (k keyring) install(key []byte) error {
 		return errors.New("a key must have 16, 24 or 32 bytes")
 	case k.find(keyID(key)) >= 0:
 		return nil
-	case len(keys) >= maxKeys:
+	case len(keys) >= gossipkey.Max:
 		return fmt.Errorf("there are %d keys already: edit the key file to remove those that skein keys list "+
 			"shows first for no member, and restart this member", len(keys))
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/skein-mesh/skein/internal/gossipkey"
 )
 
 // Gossip decrypts with the result of GetKeys, and holds no lock meanwhile.
@@ -21,7 +23,7 @@ func TestRemovalDoesNotChangeTheKeysOfAPacketInProgress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		k := keyring{ring, filepath.Join(t.TempDir(), "key")}
+		k := keyring{ring: ring, file: filepath.Join(t.TempDir(), "key")}
 		decrypting := ring.GetKeys()
 		if err := k.remove(keyID(keys[i])); err != nil {
 			t.Fatal(err)
@@ -30,7 +32,7 @@ func TestRemovalDoesNotChangeTheKeysOfAPacketInProgress(t *testing.T) {
 			t.Errorf("the removal of key %d changed the keys of the packet to %x", i, decrypting)
 		}
 		want := slices.Concat(keys[:i], keys[i+1:])
-		stored, err := readKeys(k.file)
+		stored, err := gossipkey.ReadFile(k.file)
 		if err != nil || !reflect.DeepEqual(stored, want) || !reflect.DeepEqual(ring.GetKeys(), want) {
 			t.Errorf("without key %d, the ring has %x and the file has %x, %v", i, ring.GetKeys(), stored, err)
 		}
@@ -49,7 +51,7 @@ func TestLateStepsOfAnOvertakenRotationAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return keyring{ring, file}
+		return keyring{ring: ring, file: file}
 	}
 	late := steps(first, keyID(first), keyID(old))
 	for early := range len(late) + 1 {
@@ -59,7 +61,7 @@ func TestLateStepsOfAnOvertakenRotationAreRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		stored, err := readKeys(k.file)
+		stored, err := gossipkey.ReadFile(k.file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -59,7 +59,7 @@ func (r *ring) startWithKeys(self cluster.Member, n byte) *node {
 }
 
 func (r *ring) keyed(id string) func(*serf.Config) {
-	return func(c *serf.Config) { c.KeyFile = r.files[id] }
+	return func(c *serf.Config) { c.GossipKeyFile = r.files[id] }
 }
 
 // keys returns the ids of the keys of all members, as n reports them.
@@ -226,7 +226,7 @@ func TestRotationStopsIfAMemberFails(t *testing.T) {
 			}
 		}, serf.StepCheck, "is not writable"},
 		"keys from settings": {func(_ *testing.T, r *ring) {
-			r.nodes = append(r.nodes, r.start(clustertest.Router("d"), func(c *serf.Config) { c.Keys = []string{key1} }))
+			r.nodes = append(r.nodes, r.start(clustertest.Router("d"), func(c *serf.Config) { c.GossipKeys = []string{key1} }))
 			r.sees(r.nodes[0], 3*time.Second, "a", "b", "c", "d")
 		}, serf.StepCheck, "use gossip-key-file"},
 	} {
@@ -337,7 +337,7 @@ func TestNoKeysNoRotation(t *testing.T) {
 	if _, err := idle.RotateKeys(t.Context()); err == nil {
 		t.Error("rotated keys before Run")
 	}
-	config.KeyFile = filepath.Join(t.TempDir(), "none")
+	config.GossipKeyFile = filepath.Join(t.TempDir(), "none")
 	lost, err := serf.New(config)
 	if err != nil {
 		t.Fatal(err)
@@ -355,8 +355,8 @@ func TestRejectedGossipIsCountedAndLogged(t *testing.T) {
 		reason string
 	}{
 		"another cluster": {func(c *serf.Config) { c.Cluster = "other" }, "gossip_cluster"},
-		"another key":     {func(c *serf.Config) { c.Keys = []string{key2} }, "gossip_key"},
-		"no key":          {func(c *serf.Config) { c.Keys = nil }, "gossip_key"},
+		"another key":     {func(c *serf.Config) { c.GossipKeys = []string{key2} }, "gossip_key"},
+		"no key":          {func(c *serf.Config) { c.GossipKeys = nil }, "gossip_key"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
@@ -367,7 +367,7 @@ func TestRejectedGossipIsCountedAndLogged(t *testing.T) {
 					t.Fatal(err)
 				}
 				f := newFleet(t, clustertest.Options{})
-				keyed := func(c *serf.Config) { c.Keys = []string{key1} }
+				keyed := func(c *serf.Config) { c.GossipKeys = []string{key1} }
 				a := f.start(clustertest.Router("a"), keyed, func(c *serf.Config) { c.Refusals = refusals })
 				f.seeds(a)
 				other := f.start(clustertest.Router("b"), keyed, test.change)

@@ -54,6 +54,8 @@ type Config struct {
 	// Resolve returns the addresses of a seed's host; nil uses the resolver of the
 	// system.
 	Resolve func(ctx context.Context, host string) ([]string, error)
+
+	EdgesHaveKey bool // there is no TLS, so edges authenticate with the gossip key
 }
 
 // Serf is a member of a fleet that gossips. Its methods may be called concurrently and
@@ -226,7 +228,7 @@ func (s *Serf) Gossip() *cluster.Gossip {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return &cluster.Gossip{
-		Encrypted: len(s.config.Keys) > 0 || s.config.KeyFile != "", Loopback: cluster.Loopback(s.config.Gossip),
+		Encrypted: s.config.Given(), Loopback: cluster.Loopback(s.config.Gossip),
 		OnlyTCP: s.onlyTCP, SameID: s.twins.lasting(),
 	}
 }
@@ -327,7 +329,10 @@ func (s *Serf) create(events chan<- gossip.Event) (*gossip.Serf, keyring, error)
 	s.mu.Unlock()
 	close(s.created)
 	wait.Wake(s.changed)
-	return agent, keyring{config.MemberlistConfig.Keyring, s.config.KeyFile}, nil
+
+	// A stranger could send the steps of a rotation, and edges would miss them.
+	fixed := s.config.Auth.AcceptsStrangers() || s.config.EdgesHaveKey
+	return agent, keyring{ring: config.MemberlistConfig.Keyring, file: s.config.GossipKeyFile, fixed: fixed}, nil
 }
 
 // stop leaves the fleet and shuts serf down. It waits for the leave, because serf panics

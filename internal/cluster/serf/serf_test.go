@@ -241,14 +241,14 @@ func TestRestartWithNewAddressIsNotRefused(t *testing.T) {
 func TestOtherClusterIsIgnored(t *testing.T) {
 	other := map[string]func(*serf.Config){
 		"another label": func(c *serf.Config) { c.Cluster = "other" },
-		"another key":   func(c *serf.Config) { c.Keys = []string{key2} },
-		"no key":        func(c *serf.Config) { c.Keys = nil },
+		"another key":   func(c *serf.Config) { c.GossipKeys = []string{key2} },
+		"no key":        func(c *serf.Config) { c.GossipKeys = nil },
 	}
 	for name, change := range other {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				f := newFleet(t, clustertest.Options{})
-				keyed := func(c *serf.Config) { c.Keys = []string{key1} }
+				keyed := func(c *serf.Config) { c.GossipKeys = []string{key1} }
 				a := f.start(clustertest.Router("a"), keyed)
 				f.seeds(a)
 				other := f.start(clustertest.Router("b"), keyed, change)
@@ -271,9 +271,9 @@ func TestOtherClusterIsIgnored(t *testing.T) {
 func TestKeysRotate(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		f := newFleet(t, clustertest.Options{})
-		a := f.start(clustertest.Router("a"), func(c *serf.Config) { c.Keys = []string{key1, key2} })
+		a := f.start(clustertest.Router("a"), func(c *serf.Config) { c.GossipKeys = []string{key1, key2} })
 		f.seeds(a)
-		b := f.start(clustertest.Router("b"), func(c *serf.Config) { c.Keys = []string{key2, key1} })
+		b := f.start(clustertest.Router("b"), func(c *serf.Config) { c.GossipKeys = []string{key2, key1} })
 		f.sees(a, 3*time.Second, "a", "b")
 		f.sees(b, 3*time.Second, "a", "b")
 		stopAll([]*node{a, b})

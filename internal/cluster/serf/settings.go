@@ -1,7 +1,6 @@
 package serf
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/skein-mesh/skein/internal/cluster/seeds"
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/gossipkey"
 )
 
 // Settings contains the options of a program that gossips.
@@ -20,10 +20,11 @@ type Settings struct {
 	Join              seeds.List    `conf:"join" usage:"gossip addresses of some members, resolved again periodically: host:port,... or file:PATH, dns:NAME[:PORT], dns:_SERVICE._tcp.NAME, kubernetes:[NAMESPACE/]SELECTOR[:PORT] or exec:COMMAND ARGS"`
 	DiscoveryInterval time.Duration `conf:"discovery-interval" usage:"time between two queries of the files, DNS names, Kubernetes selectors and commands in join"`
 	Cluster           string        `conf:"cluster" usage:"name of the fleet; gossip and calls of processes with other names are rejected. Give each fleet its own name, also on its edges"`
-	Keys              []string      `conf:"gossip-keys" usage:"keys that encrypt gossip, each 16, 24 or 32 bytes in base64; the first encrypts, all decrypt" secret:"true"`
-	KeyFile           string        `conf:"gossip-key-file" usage:"file with gossip keys, one per line, as an alternative to gossip-keys; skein keys rotate needs write access to its folder" secret:"file"`
-	Insecure          bool          `conf:"insecure" usage:"allow gossip without a key and gRPC without TLS on addresses other than loopback"`
+	Insecure          bool          `conf:"insecure" usage:"allow gRPC, the HTTP API and the dashboard without TLS on addresses other than loopback. Callers must still authenticate, as fleet-auth and api-keys say"`
 
+	Auth gossipkey.Auth `conf:"fleet-auth" usage:"whether other services need the gossip key, which a fleet without TLS must state if it has insecure or api-keys: required rejects processes without it; optional accepts them, while a running fleet changes to required; none also gossips without it"`
+
+	gossipkey.Options
 	failure.Option
 }
 
@@ -54,26 +55,16 @@ func (s Settings) Validate() error {
 	p.Check(s.Cluster != "" && len(s.Cluster) <= memberlist.LabelMaxSize,
 		"cluster: the name must have 1 to %d bytes", memberlist.LabelMaxSize)
 
-	_, err = s.keys()
-	p.Add(err)
-	p.Check(len(s.Keys) == 0 || s.KeyFile == "", "gossip-keys, gossip-key-file: set only one of them")
-	encrypted := len(s.Keys) > 0 || s.KeyFile != ""
-	p.Check(s.Insecure || encrypted || cluster.Loopback(s.Gossip),
-		"gossip: %s: not a loopback address, and gossip is not encrypted; "+
-			"set gossip-keys or gossip-key-file (create a key with skein keys gossip), or set insecure if you trust the network", s.Gossip)
+	p.Add(s.Options.Validate(), s.Auth.Validate())
+	switch {
+	case s.Given() || s.Auth == gossipkey.None:
+	case s.Auth != "":
+		p.Add(fmt.Errorf("fleet-auth: %s needs a gossip key; %s", s.Auth, needsKey))
+	case !cluster.Loopback(s.Gossip):
+		p.Add(fmt.Errorf("gossip: %s: not a loopback address, so anybody could join the fleet; %s", s.Gossip, needsKey))
+	}
 	return p.Err()
 }
 
-// keys decodes the keys. Its errors never contain a key.
-func (s Settings) keys() ([][]byte, error) {
-	var errs []error
-	keys := make([][]byte, 0, len(s.Keys))
-	for i, encoded := range s.Keys {
-		key, err := decodeKey(encoded)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("gossip-keys: key %d %w", i+1, err))
-		}
-		keys = append(keys, key)
-	}
-	return keys, errors.Join(errs...)
-}
+const needsKey = "set gossip-keys or gossip-key-file (create a key with skein keys gossip). " +
+	"A fleet that runs without a key gets one in three rolling restarts, with fleet-auth none, optional and required"

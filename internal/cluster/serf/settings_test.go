@@ -24,18 +24,22 @@ func TestSettings(t *testing.T) {
 		"default":              {func(*serf.Settings) {}, nil},
 		"localhost":            {func(s *serf.Settings) { s.Gossip = "localhost:1" }, nil},
 		"IPv6 loopback":        {func(s *serf.Settings) { s.Gossip = "[::1]:1" }, nil},
-		"everywhere with key":  {func(s *serf.Settings) { s.Gossip = ":1"; s.Keys = []string{key1} }, nil},
-		"everywhere, insecure": {func(s *serf.Settings) { s.Gossip = "0.0.0.0:1"; s.Insecure = true }, nil},
+		"everywhere with key":  {func(s *serf.Settings) { s.Gossip = ":1"; s.GossipKeys = []string{key1} }, nil},
+		"everywhere, insecure": {func(s *serf.Settings) { s.Gossip = ":1"; s.Insecure = true }, []string{"gossip-keys"}},
+		"everywhere, stated":   {func(s *serf.Settings) { s.Gossip = ":1"; s.Auth = "none" }, nil},
+		"required":             {func(s *serf.Settings) { s.Auth = "required" }, []string{"required needs a gossip key"}},
+		"optional":             {func(s *serf.Settings) { s.Auth = "optional" }, []string{"optional needs a gossip key"}},
+		"unknown auth":         {func(s *serf.Settings) { s.Auth = "true" }, []string{`fleet-auth: "true" is unknown`}},
 		"everywhere": {func(s *serf.Settings) { s.Gossip = "0.0.0.0:1" },
-			[]string{"0.0.0.0:1: not a loopback", "gossip-keys", "insecure"}},
+			[]string{"0.0.0.0:1: not a loopback", "gossip-keys"}},
 		"no host":   {func(s *serf.Settings) { s.Gossip = ":1" }, []string{"not a loopback"}},
 		"host name": {func(s *serf.Settings) { s.Gossip = "node1:1" }, []string{"not a loopback"}},
 		"everything": {func(s *serf.Settings) {
 			*s = serf.Settings{Gossip: "x", Advertise: "y", Join: []string{"z", "dns:_a.b"}}
 		},
 			[]string{`"x"`, `"y"`, `join: "z"`, `join: dns: "_a.b"`, "discovery-interval", "cluster"}},
-		"no base64":    {func(s *serf.Settings) { s.Keys = []string{key1, "secret!"} }, []string{"key 2"}},
-		"short key":    {func(s *serf.Settings) { s.Keys = []string{"c2tlaW4="} }, []string{"key 1"}},
+		"no base64":    {func(s *serf.Settings) { s.GossipKeys = []string{key1, "secret!"} }, []string{"key 2"}},
+		"short key":    {func(s *serf.Settings) { s.GossipKeys = []string{"c2tlaW4="} }, []string{"key 1"}},
 		"label":        {func(s *serf.Settings) { s.Cluster = strings.Repeat("x", 256) }, []string{"cluster"}},
 		"no brackets":  {func(s *serf.Settings) { s.Advertise = "fd00::12:7946" }, []string{"gossip-advertise: ", "[fd00::12]:7946"}},
 		"no advertise": {func(s *serf.Settings) { s.Advertise = "10.0.0.1" }, []string{`gossip-advertise: "10.0.0.1"`}},
@@ -100,7 +104,7 @@ func TestSockets(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	start := func(id string, join ...string) (*serf.Serf, func() error) {
 		config := serf.Config{Settings: serf.DefaultSettings(0), Self: clustertest.Router(id)}
-		config.Join, config.Keys = join, []string{key1}
+		config.Join, config.GossipKeys = join, []string{key1}
 		config.Log = slog.New(slog.DiscardHandler)
 		s, err := serf.New(config)
 		if err != nil {
@@ -163,9 +167,9 @@ func TestAddressInUse(t *testing.T) {
 func TestGossipReportsItsProtection(t *testing.T) {
 	for want, s := range map[cluster.Gossip]serf.Settings{
 		{Loopback: true}:                  {Gossip: "127.0.0.1:7946", Cluster: "skein"},
-		{}:                                {Gossip: "10.0.0.1:7946", Cluster: "skein", Insecure: true},
-		{Encrypted: true}:                 {Gossip: "10.0.0.1:7946", Cluster: "skein", Keys: []string{"AAAAAAAAAAAAAAAAAAAAAA=="}},
-		{Encrypted: true, Loopback: true}: {Gossip: "[::1]:7946", Cluster: "skein", Keys: []string{"AAAAAAAAAAAAAAAAAAAAAA=="}},
+		{}:                                {Gossip: "10.0.0.1:7946", Cluster: "skein", Auth: "none"},
+		{Encrypted: true}:                 {Gossip: "10.0.0.1:7946", Cluster: "skein", GossipKeys: []string{"AAAAAAAAAAAAAAAAAAAAAA=="}},
+		{Encrypted: true, Loopback: true}: {Gossip: "[::1]:7946", Cluster: "skein", GossipKeys: []string{"AAAAAAAAAAAAAAAAAAAAAA=="}},
 	} {
 		s.DiscoveryInterval = time.Second
 		m, err := serf.New(serf.Config{Settings: s, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}, Self: clustertest.Router("a")})

@@ -38,7 +38,7 @@ func Default() Dashboard {
 // Protection is how the presence instance protects its other ports.
 type Protection struct {
 	APIKeys, TLS bool
-	Insecure     bool // the network is trusted
+	Insecure     bool // other machines may connect without TLS
 }
 
 // Validate returns all errors in o.
@@ -57,7 +57,7 @@ func (o Dashboard) Validate(p Protection) error {
 	public := o.URL != "" || !cluster.Loopback(o.Address)
 	check(!public || p.Insecure || strings.HasPrefix(o.URL, "https://"),
 		"dashboard: %s: other machines can reach it without TLS; set dashboard-url to the https URL of a proxy, or set insecure if you trust the network", o.Address)
-	check(!public || p.Insecure || p.APIKeys || o.Issuer != "",
+	check(!public || p.APIKeys || o.Issuer != "",
 		"dashboard: %s: other machines can reach it without a login; set api-keys or dashboard-oidc-issuer", o.Address)
 	check(o.Issuer == "" || !p.APIKeys || p.TLS,
 		"dashboard-oidc-issuer: its users have no API key, so the dashboard needs a certificate to call the fleet; set tls-cert, tls-key and tls-ca")

@@ -53,7 +53,7 @@ func serveOrdered(t *testing.T, changes ...func(*httpapi.Server)) *orderedSite {
 	tel := telemetry.Nop()
 	tel.Log = slog.New(slog.NewTextHandler(&q.log, nil))
 	tel.Meter = sdkmetric.NewMeterProvider(sdkmetric.WithReader(q.metrics)).Meter("test")
-	chain, err := grpccall.NewChain(grpccall.Unary(q.keys.Gate(entrance.Access(), false, nil).Unary))
+	chain, err := grpccall.NewChain(grpccall.Unary(q.keys.Gate(entrance.Access(), false, apikey.Fleet{}, nil).Unary))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@
 // and writes its output to its own file.
 
 import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { createWriteStream, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -95,6 +96,7 @@ export class Process {
  *
  * The edges serve the demo on loopback, so every topic is open unless config has namespaces. Fleet adds no
  * other rule, because config may come from the manual: with http, config needs api_keys, which may be [].
+ * If config lists API keys or has insecure, the processes also get the gossip key that such a fleet needs.
  */
 export class Fleet {
   routers = [];
@@ -115,6 +117,11 @@ export class Fleet {
     this.#dashboard = dashboard;
     this.#http = http;
     this.#prefix = prefix;
+    if (/api_keys"?:(?!\s*\[\])|insecure/.test(config)) {
+      const key = `--gossip-keys=${randomBytes(32).toString("base64")}`;
+      this.#edgeFlags = [key, ...edge];
+      this.#memberFlags = [key, "--fleet-auth=required", ...member];
+    }
     if (config) {
       const file = path.join(scratch("config"), "skein.yaml");
       writeFileSync(file, config);

@@ -41,6 +41,7 @@ async function start(t, settings, client = {}) {
     dashboard: url.host,
     config: JSON.stringify({
       insecure: true,
+      api_keys: [],
       dashboard_url: url.origin,
       dashboard_oidc_issuer: issuer.origin,
       dashboard_oidc_client_id: "skein",

@@ -34,9 +34,9 @@ type Config struct {
 	conf.Loaded
 
 	// The remaining options of the services, except those that need separate processes.
-	Edge     edge.Config     `except:"id agent routers cluster discovery-interval advertise insecure tls-* public-tls-* drain-*"`
-	Router   router.Config   `except:"id grpc grpc-advertise http admin gossip* join discovery-interval insecure tls-*"`
-	Presence presence.Config `except:"id grpc grpc-advertise admin gossip* join discovery-interval insecure tls-* kubernetes-* dashboard*"`
+	Edge     edge.Config     `except:"id agent routers cluster discovery-interval advertise insecure gossip* tls-* public-tls-* drain-*"`
+	Router   router.Config   `except:"id grpc grpc-advertise http admin gossip* fleet-auth join discovery-interval insecure tls-*"`
+	Presence presence.Config `except:"id grpc grpc-advertise admin gossip* fleet-auth join discovery-interval insecure tls-* kubernetes-* dashboard*"`
 }
 
 // Values of Config.Output, as for the other commands.
@@ -118,6 +118,7 @@ func (c *Config) plan() *plan {
 	e.Config = c.Config
 	e.Delay, e.Spread = 0, 0
 
+	p.router.Solo, p.presence.Solo = true, true
 	p.router.Settings = c.Settings
 	p.presence.List = c.Router.List // both replace the same keys when they reload
 	return p

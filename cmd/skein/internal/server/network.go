@@ -49,8 +49,8 @@ func listen(ctx context.Context, process *assembly.Process, p *plan) (*network, 
 		n.admin = newAbruptListener(ctx, n.admin, p.process().Patience)
 	}
 
-	n.router = newPort(p.id("router"), routerPort, p.production)
-	n.presence = newPort(p.id("presence"), presencePort, p.production)
+	n.router = newPort(p.id("router"), routerPort)
+	n.presence = newPort(p.id("presence"), presencePort)
 	return n, nil
 }
 
@@ -116,7 +116,7 @@ func (a addresses) json() string {
 }
 
 // port is the listener of a router or presence instance. It accepts backends over TCP, and
-// [port.inner] accepts the other services of the process in memory. Both mark their connections, so
+// [port.inner] accepts the other services of the process in memory. It marks their connections, so
 // that the gate can tell them apart.
 type port struct {
 	net.Listener
@@ -127,17 +127,13 @@ type port struct {
 	tcp     net.Listener // nil for none
 }
 
-// newPort returns a port. If it is guarded, callers over TCP cannot act as services without a certificate.
-func newPort(id string, tcp net.Listener, guarded bool) *port {
+func newPort(id string, tcp net.Listener) *port {
 	p := &port{Listener: tcp, id: id, address: id, memory: rpc.ListenMemory(), tcp: tcp}
 	if tcp == nil {
 		p.Listener = rpc.ListenMemory() // nothing connects to it
 		return p
 	}
 
-	if guarded {
-		p.Listener = markingListener{tcp, grpccall.MarkBackend}
-	}
 	var err error
 	p.address, err = cluster.Reachable(tcp.Addr(), "")
 	if err != nil { // a host without a private network
@@ -148,19 +144,16 @@ func newPort(id string, tcp net.Listener, guarded bool) *port {
 
 // inner returns the listener for the other services.
 func (p *port) inner() net.Listener {
-	return markingListener{p.bypass.Listen(p.memory), grpccall.MarkOwn}
+	return ownListener{p.bypass.Listen(p.memory)}
 }
 
-type markingListener struct {
-	net.Listener
-	mark func(net.Conn) net.Conn
-}
+type ownListener struct{ net.Listener }
 
 // Accept implements [net.Listener].
-func (l markingListener) Accept() (net.Conn, error) {
+func (l ownListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return l.mark(conn), nil
+	return grpccall.MarkOwn(conn), nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestStreamsBetweenTheServicesHaveAPipe(t *testing.T) {
-	n := &network{router: newPort("router", nil, true)}
+	n := &network{router: newPort("router", nil)}
 	found := make(chan *pump.Pipe, 1)
 	s := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		found <- pump.AcceptedPipe(stream.Context())

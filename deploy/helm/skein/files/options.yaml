@@ -18,6 +18,8 @@ edge:
   tls_server_name: false
   public_tls_cert: false
   public_tls_key: false
+  gossip_keys: false
+  gossip_key_file: false
   failure_timeout: false
   check_origin: true
   connect: true
@@ -112,9 +114,10 @@ router:
   join: false
   discovery_interval: false
   cluster: false
+  insecure: false
+  fleet_auth: false
   gossip_keys: false
   gossip_key_file: false
-  insecure: false
   failure_timeout: false
   tls_cert: false
   tls_key: false
@@ -166,9 +169,10 @@ presence:
   join: false
   discovery_interval: false
   cluster: false
+  insecure: false
+  fleet_auth: false
   gossip_keys: false
   gossip_key_file: false
-  insecure: false
   failure_timeout: false
   tls_cert: false
   tls_key: false

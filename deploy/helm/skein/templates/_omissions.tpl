@@ -10,12 +10,15 @@ The chart cannot read a file of the user, a reference or a variable, and leaves 
 {{- $services := list }}
 {{- range last . }}{{ $services = append $services (list . "edge") }}{{ end }}
 {{- $services = append $services (list (first .) "router") }}
+{{- $services = append $services (list (first .) "presence") }}
 
 {{- $lines := list }}{{ $owners := dict }}
 {{- range $service := $services }}
   {{- $options := include "skein.stated" $service | fromJson }}
-  {{- $own := include (printf "skein.%s.omissions" (last $service)) $options }}
-  {{- range print $own (include "skein.common.omissions" $options) | splitList "\n" | compact | uniq }}
+  {{- $kind := eq (last $service) "edge" | ternary "edge" "member" }}
+  {{- $found := include (printf "skein.%s.omissions" $kind) $options }}
+  {{- if ne (last $service) "presence" }}{{ $found = print $found (include "skein.common.omissions" $options) }}{{ end }}
+  {{- range splitList "\n" $found | compact | uniq }}
     {{- $lines = append $lines . }}
     {{- $_ := set $owners . (append (get $owners . | default list) (include "skein.groupName" $service)) }}
   {{- end }}
@@ -77,11 +80,18 @@ token_audience is missing. To close it, add `token_audience: AUDIENCE`, with the
 {{- if and $replaced (not $inherits) }}true{{ end }}
 {{- end }}
 
-{{- define "skein.router.omissions" -}}
-{{- if and .SKEIN_HTTP (not (or .SKEIN_API_KEYS .SKEIN_TLS_CERT .SKEIN_CONFIG)) }}
-api_keys is missing, which http needs without TLS. To close it, add
-  {{- " `api_keys: [{name: app, sha256: HASH, scopes: [publish]}]`, as `skein keys api app --scopes publish`" }}
-  {{- " prints it. If every pod that reaches the routers may read and publish all messages, add `api_keys: []`" }}
+{{- define "skein.member.omissions" -}}
+{{- if not (or .SKEIN_TLS_CERT .SKEIN_CONFIG) }}
+  {{- if not .SKEIN_FLEET_AUTH }}
+fleet_auth is missing, which a fleet without TLS needs. To close it, add `settings: {fleet_auth: required}`.
+    {{- " A running fleet first needs an upgrade with `optional`, which leaves it open to every pod that reaches it" }}
+  {{- end }}
+
+  {{- if not .SKEIN_API_KEYS }}
+api_keys is missing, which a fleet without TLS needs. To close it, add
+    {{- " `api_keys: [{name: app, sha256: HASH, scopes: [publish]}]`, as `skein keys api app --scopes publish`" }}
+    {{- " prints it. If every pod that reaches the fleet may read and publish all messages, add `api_keys: []`" }}
+  {{- end }}
 {{- end }}
 {{- end }}
 

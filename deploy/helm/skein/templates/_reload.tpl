@@ -36,7 +36,9 @@ and the old ones must not reload a file without this option, because they would 
   {{- else if not (hasKey $own $key) }}
     {{- /* One that was meant for this very service stays a variable, so that skein doctor can report the mistake. */}}
     {{- $meant := (index $root.Values $name).settings | default dict }}
-    {{- if and $reloadable (not (hasKey $meant $key)) (not (hasKey $meant $option)) }}{{ $moved = append $moved $variable }}{{ end }}
+    {{- /* An upgrade changes fleet_auth in steps, which must not replace the edges each time. */}}
+    {{- $changesAlone := or $reloadable (eq $key "fleet_auth") }}
+    {{- if and $changesAlone (not (hasKey $meant $key)) (not (hasKey $meant $option)) }}{{ $moved = append $moved $variable }}{{ end }}
   {{- else if not (and $reloads (get $own $key)) }}
   {{- else if kindIs "map" $value }}
     {{- $secret := $value.secretKeyRef | default dict }}

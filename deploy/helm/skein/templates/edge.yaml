@@ -7,6 +7,10 @@
 {{- else }}
 - {name: SKEIN_ROUTERS, value: "skein-router:5000"}
 {{- end }}
+{{- if eq .Values.tls "insecure" }}
+- name: SKEIN_GOSSIP_KEYS   # without a certificate, an edge authenticates with this key
+  valueFrom: {secretKeyRef: {name: skein-gossip, key: keys}}
+{{- end }}
 - {name: SKEIN_ADVERTISE, value: "[$(POD_IP)]:4000"}   # for Envoy
 - name: SKEIN_REVISION   # during an update, clients move to edges that do not restart again
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-hash']"}}

@@ -31,7 +31,8 @@ func TestSpanOfEachMessageNamesItsKey(t *testing.T) {
 	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Bearer "+key))
 	var current apikey.Current
 	current.Replace(keys)
-	if _, err := current.Gate(nil, false, nil).Unary(ctx, batch, &grpc.UnaryServerInfo{}, publish); err != nil {
+	gate := current.Gate(nil, false, apikey.Fleet{}, nil)
+	if _, err := gate.Unary(ctx, batch, &grpc.UnaryServerInfo{}, publish); err != nil {
 		t.Fatal(err)
 	}
 	recorder.Expect(t,

@@ -1,0 +1,4 @@
+watch_config: true
+log_level: info
+api_keys: []
+...
