@@ -15,7 +15,7 @@ services:
       SKEIN_TLS_SERVER_NAME: skein.internal
       SKEIN_API_KEY_FILE: /run/secrets/backend_key
     secrets: [backend_key]
-    volumes: ["trust:/certs:ro"]                  # only ca.crt; the volume "certs" has the private keys of the fleet
+    volumes: ["trust:/certs:ro"]                  # only ca.crt; the volume "certs" has the operator's private key
     depends_on:
       keys: {condition: service_completed_successfully}
     networks: [mesh, outside]                     # "mesh" alone reaches neither the internet nor the host

@@ -31,7 +31,7 @@ services:
       SKEIN_TLS_SERVER_NAME: skein.internal
       SKEIN_API_KEY_FILE: /run/secrets/backend_key
     secrets: [backend_key]
-    volumes: ["trust:/certs:ro"]                  # only ca.crt; the volume "certs" has the private keys of the fleet
+    volumes: ["trust:/certs:ro"]                  # only ca.crt; the volume "certs" has the operator's private key
     depends_on:
       keys: {condition: service_completed_successfully}
       chat: {condition: service_started}          # so that its image is built first

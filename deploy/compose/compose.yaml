@@ -32,7 +32,7 @@ x-program: &program
     driver: json-file
     options: {max-size: 10m, max-file: "3"}
 
-# gRPC uses mutual TLS, with certificates from the service "keys". Services connect to
+# gRPC uses mutual TLS, with certificates from the service "keys" and its helpers. Services connect to
 # containers by IP address, so all certificates contain one common name.
 x-tls: &tls
   SKEIN_TLS_CA: /certs/ca.crt
@@ -68,22 +68,49 @@ x-operator: &operator
   SKEIN_ROUTER: router:5000
   SKEIN_PRESENCE: presence:6000
 
+# Each of these jobs creates one certificate in a volume of its own, so that no service can read the private key of
+# another. It renews a certificate that has less than four months left, and services use the new one without a
+# restart. The jobs run one after the other at each "up", and the first creates the authority of the fleet, whose
+# key no other container can read.
+x-keys: &keys
+  <<: *program
+  image: skein:${SKEIN_TAG:-local}
+  restart: "no"
+  entrypoint: [/skein, keys, certs, --san=skein.internal, --for=365d, --dir=/certs, --authority=/authority]
+  healthcheck: {disable: true}
+  network_mode: none
+  mem_limit: 64m
+
 services:
-  # Creates the authority of the fleet and its certificates, and renews certificates
-  # that have less than four months left. It runs once for each "up". Services use new
-  # certificates without a restart. No other container can read the key of the authority.
+  keys-router:
+    <<: *keys
+    command: [router]
+    volumes: ["authority:/authority", "router-certs:/certs"]
+
+  keys-presence:
+    <<: *keys
+    command: [presence]
+    volumes: ["authority:/authority", "presence-certs:/certs"]
+    depends_on:
+      keys-router: {condition: service_completed_successfully}
+
+  keys-edge:
+    <<: *keys
+    command: [edge]
+    volumes: ["authority:/authority", "edge-certs:/certs"]
+    depends_on:
+      keys-presence: {condition: service_completed_successfully}
+
+  # This job comes last, so "docker compose run --rm keys" renews all certificates.
   keys:
-    <<: *program
-    image: skein:${SKEIN_TAG:-local}
-    restart: "no"
+    <<: *keys
     build:
       <<: *build
       args: {SERVICE: skein, VERSION: "${SKEIN_TAG:-local}"}
-    command: [keys, certs, router, presence, edge, operator, --san=skein.internal, --for=365d, --dir=/certs, --authority=/authority, --trust=/trust]
-    healthcheck: {disable: true}
-    network_mode: none
+    command: [operator, --trust=/trust]
     volumes: ["authority:/authority", "certs:/certs", "trust:/trust"]
-    mem_limit: 64m
+    depends_on:
+      keys-edge: {condition: service_completed_successfully}
 
   # Routers own the topics, keep their histories, and call the backend.
   router:
@@ -101,7 +128,7 @@ services:
       SKEIN_TLS_CERT: /certs/router.crt
       SKEIN_TLS_KEY: /certs/router.key
     secrets: [fleet]
-    volumes: ["certs:/certs:ro"]
+    volumes: ["router-certs:/certs:ro"]
     networks: [mesh]
     depends_on:
       keys: {condition: service_completed_successfully}
@@ -125,7 +152,7 @@ services:
       SKEIN_TLS_CERT: /certs/presence.crt
       SKEIN_TLS_KEY: /certs/presence.key
     secrets: [fleet]
-    volumes: ["certs:/certs:ro"]
+    volumes: ["presence-certs:/certs:ro"]
     networks: [mesh]
     depends_on:
       keys: {condition: service_completed_successfully}
@@ -151,7 +178,7 @@ services:
       SKEIN_TLS_CERT: /certs/edge.crt
       SKEIN_TLS_KEY: /certs/edge.key
       SKEIN_ROUTERS: router:5000
-    volumes: ["certs:/certs:ro"]
+    volumes: ["edge-certs:/certs:ro"]
     networks: [front, mesh]
     depends_on:
       keys: {condition: service_completed_successfully}
@@ -325,7 +352,10 @@ secrets:
 
 volumes:
   authority: {}
-  certs: {}
+  router-certs: {}
+  presence-certs: {}
+  edge-certs: {}
+  certs: {} # of the operator: the command line, the dashboard and the outbox reader
   trust: {} # only ca.crt, for backends
   metrics: {}
   dashboards: {}

@@ -59,6 +59,9 @@ type service struct {
 	Build       *struct{ Args map[string]string }
 	Networks    map[string]any
 	Environment map[string]string
+	Entrypoint  []string
+	Command     []string
+	Volumes     []struct{ Source, Target string }
 }
 
 // project is the output of "config".

@@ -121,15 +121,16 @@ func refused(t *testing.T, s *stack, _ group) {
 // a restart, and no client may be disconnected.
 func renewed(t *testing.T, s *stack, c group) {
 	before := c.lost()
-	var certs []struct{ Name, Did string }
-	out := s.compose(t, "run", "--rm", "-T", "keys",
-		"keys", "certs", "router", "presence", "edge", "operator", "--san=skein.internal,"+newName, "--dir=/certs", "--authority=/authority", "--output=json")
-	if err := json.Unmarshal([]byte(out), &certs); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	for _, cert := range certs {
-		if want := map[bool]string{true: "kept", false: "renewed"}[cert.Name == "ca"]; cert.Did != want {
-			t.Errorf("%s was %s, want %s", cert.Name, cert.Did, want)
+	for job, name := range map[string]string{
+		"keys-router": "router", "keys-presence": "presence", "keys-edge": "edge", "keys": "operator",
+	} {
+		var certs []struct{ Name, Did string }
+		out := s.compose(t, "run", "--rm", "-T", "--no-deps", job, name, "--san="+newName, "--output=json")
+		if err := json.Unmarshal([]byte(out), &certs); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		if got, want := fmt.Sprint(certs), "[{ca kept} {"+name+" renewed}]"; got != want {
+			t.Errorf("%s has done %s, want %s", job, got, want)
 		}
 	}
 	eventually(t, 30*time.Second, "a router uses its new certificate", func() error {

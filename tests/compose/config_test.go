@@ -30,7 +30,10 @@ func TestComposeFileIsValid(t *testing.T) {
 	}
 	got := strings.Fields(string(out))
 	slices.Sort(got)
-	want := []string{"balancer", "chat", "collector", "dashboard", "edge", "grafana", "jaeger", "keys", "outbox", "presence", "prometheus", "router", "skein"}
+	want := []string{
+		"balancer", "chat", "collector", "dashboard", "edge", "grafana", "jaeger", "keys", "keys-edge", "keys-presence",
+		"keys-router", "outbox", "presence", "prometheus", "router", "skein",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -121,6 +121,7 @@ func allFlags(cmd *cobra.Command) string {
 const notOptions = `
 history-search-refused
 replica-priority cluster-require-full-coverage history-wait-low history-store-evicts shutdown-sessions text-delta
+keys-router keys-presence keys-edge
 	join_unauthorized keys_full logged_out push_denied connect-src
 tls_server_name tls_verify client_max_body_size proxy_ssl_name proxy_ssl_trusted_certificate proxy_ssl_verify
 access_token always_off always_on buffer_full cert-manager clients-rejected step-fails ip_hash cloud-balancer consecutive_down edge_queue_full
