@@ -5519,10 +5519,8 @@ var socketParts = [
   "onConnClose",
   "onConnOpen",
   "params",
-  "reconnectTimer",
   "remove",
   "replaceTransport",
-  "resetHeartbeat",
   "sendBuffer",
   "stateChangeCallbacks",
   "teardown"
@@ -5950,10 +5948,6 @@ var PhoenixSocket = class {
       this.hooks.ran("endPointURL");
       return [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
     };
-    socket.reconnectTimer.scheduleTimeout = () => {
-    };
-    socket.resetHeartbeat = () => {
-    };
   }
   hookEvents() {
     const { socket, connection, hooks } = this;
@@ -5968,6 +5962,7 @@ var PhoenixSocket = class {
       hooks.ran("onConnOpen");
       const isSound = this.confirmHandshake();
       if (isSound) connection.opened(() => onConnOpen.call(socket));
+      socket.clearHeartbeats();
     };
     keepHooked(socket, "decode", (decode) => (data, callback) => decode.call(socket, data, (frame) => {
       const mayPass = connection.receive(frame, data);

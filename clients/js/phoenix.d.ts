@@ -83,7 +83,6 @@ export interface Socket extends Timing {
   channels: Channel[];
   sendBuffer: unknown[];
   authToken?: string | (() => string);
-  reconnectTimer: Timer;
   stateChangeCallbacks: Record<string, [string, Listener][]>;
   params(): Params;
   connect(params?: Params | (() => Params)): void;
@@ -96,7 +95,6 @@ export interface Socket extends Timing {
   endPointURL(): string;
   isConnected(): boolean;
   clearHeartbeats(): void;
-  resetHeartbeat(): void;
   makeRef(): string;
   push(frame: Frame): void;
   encode(frame: Frame, callback: (data: string | ArrayBuffer) => unknown): unknown;

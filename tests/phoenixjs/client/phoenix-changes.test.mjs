@@ -109,7 +109,7 @@ test("without the hook on onConnClose, the client reports that at the first clos
   assert.deepEqual([client.state, errors.map(blames("onConnClose"))], ["closed", [true]]);
 });
 
-for (const part of ["decode", "onConnOpen", "teardown", "resetHeartbeat", "rejoinTimer", "recHooks"]) {
+for (const part of ["decode", "onConnOpen", "teardown", "clearHeartbeats", "rejoinTimer", "recHooks"]) {
   test(`a phoenix.js without ${part} is refused at once`, async () => {
     const { Socket } = await changed(new RegExp(`\\b${part}\\b`, "g"), "renamed");
     const open = () => new Socket("ws://edge/socket", { transport: class {} });

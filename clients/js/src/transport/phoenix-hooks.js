@@ -5,8 +5,7 @@
 /** The parts of a Socket that the adapter replaces, calls or reads, and that each supported version has. */
 export const socketParts = [
   "channels", "clearHeartbeats", "closeWasClean", "connectClock", "decode", "defaultEncoder", "encode", "endPointURL",
-  "onConnClose", "onConnOpen", "params", "reconnectTimer", "remove", "replaceTransport", "resetHeartbeat", "sendBuffer",
-  "stateChangeCallbacks", "teardown",
+  "onConnClose", "onConnOpen", "params", "remove", "replaceTransport", "sendBuffer", "stateChangeCallbacks", "teardown",
 ];
 
 /** The same for a Channel. */

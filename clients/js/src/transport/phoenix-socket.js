@@ -156,8 +156,6 @@ class PhoenixSocket {
       this.hooks.ran("endPointURL");
       return [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
     };
-    socket.reconnectTimer.scheduleTimeout = () => {};
-    socket.resetHeartbeat = () => {};
   }
 
   /** @returns {void} */
@@ -174,6 +172,7 @@ class PhoenixSocket {
       hooks.ran("onConnOpen");
       const isSound = this.confirmHandshake();
       if (isSound) connection.opened(() => onConnOpen.call(socket));
+      socket.clearHeartbeats(); // the Connection sends its own
     };
     keepHooked(socket, "decode", (decode) => (data, callback) => decode.call(socket, data, (frame) => {
       const mayPass = connection.receive(frame, data);
@@ -188,7 +187,7 @@ class PhoenixSocket {
         for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
       }
       this.announced = socket.conn;
-      socket.closeWasClean = true; // otherwise phoenix.js connects when its page is shown, even within a retry time
+      socket.closeWasClean = true; // otherwise phoenix.js reconnects by itself, even within a retry time
       clearTimeout(socket.fallbackTimer); // after a refusal, long-poll would only add to the load
       connection.closed(event ?? {});
       this.announceClose(event);
