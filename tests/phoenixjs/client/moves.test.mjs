@@ -15,9 +15,10 @@ import { eventually } from "../lib/wait.mjs";
 
 globalThis.XMLHttpRequest = XMLHttpRequest;
 const config = "{sse: true, namespaces: [{topics: feed, join: open, push: relay, history: {size: 10}}]}";
-const drain = async ({ id, presence }) => {
+const drain = async ({ id, other, presence }) => {
   const command = (...args) => run("skein", [...args, "--presence", presence]);
-  await eventually("the report of the edge", async () => (await command("top", "--once")).includes(id));
+  const hasReported = (top) => top.includes(id) && top.includes(other);
+  await eventually("the reports of both edges", async () => hasReported(await command("top", "--once")));
   await command("drain", id, "--detach");
 };
 
@@ -28,19 +29,19 @@ async function startFleet(t, options) {
 }
 
 const startEdge = (...edge) => async (t) => {
-  const fleet = await startFleet(t, { presence: 1, edges: 1, edge });
-  return Object.assign(fleet.edges[0], { presence: fleet.presence[0].grpc });
+  const fleet = await startFleet(t, { presence: 1, edges: 2, edge }); // presence does not drain the last edge
+  return Object.assign(fleet.edges[0], { other: fleet.edges[1].id, presence: fleet.presence[0].grpc });
 };
 
 async function startOnlyServer(t) {
-  const [host, admin, presence] = await addresses(3);
-  const others = ["grpc", "http", "dashboard"].map((name) => `--${name}=127.0.0.1:0`);
+  const [host, admin] = await addresses(2);
+  const others = ["grpc", "http", "presence-grpc", "dashboard"].map((name) => `--${name}=127.0.0.1:0`);
   const rules = ["--api-keys=[]", "--namespaces", "[{topics: feed, join: open, push: deny}]"];
-  const flags = ["--listen", host, "--admin", admin, "--presence-grpc", presence, ...rules, ...others];
+  const flags = ["--listen", host, "--admin", admin, ...rules, ...others];
   const server = new Process("serve", "skein", ["serve", ...flags], admin);
   t.after(() => server.stop());
   await server.start();
-  return Object.assign(server, { id: "serve-edge", host, presence });
+  return Object.assign(server, { host });
 }
 
 /** record opens a socket. Its promise ended has all events, and then the close. */
@@ -59,7 +60,6 @@ for (const [name, start, end, announcement] of [
   ["an edge that drains", startEdge(), drain, "skein:move,"],
   ["a drain without a spread", startEdge("--drain-spread", "0s"), drain, ""],
   ["the only server, when it stops,", startOnlyServer, (server) => server.stop(), ""],
-  ["the only server, when it drains,", startOnlyServer, drain, ""],
 ]) {
   test(`${name} ${announcement ? "announces" : "does not announce"} its close`, async (t) => {
     const server = await start(t);
