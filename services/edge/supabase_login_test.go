@@ -13,14 +13,14 @@ func TestAPublicKeyCannotStandForAToken(t *testing.T) {
 	const (
 		listed   = "--supabase-keys=sb_1|"
 		private  = "--namespaces=[{topics: 'realtime:*', join: token, push: deny}, {topics: 'u:{sub}', push: deny}]"
-		lobby    = "--namespaces=[{topics: 'realtime:*', join: token, push: deny}, {topics: lobby, join: open, push: deny}]"
+		lobby    = "--namespaces=[{topics: 'realtime:*', join: token, push: deny}, {topics: a, join: open, push: deny}]"
 		forGuest = "--mounts=[{path: /realtime/v1, connect: open}]|"
 		own      = "--mounts=[{path: /realtime/v1, connect: open}, {path: /app/realtime/v1}]|"
 	)
 	for args, want := range map[string]string{
 		listed + private:          "<nil>",
 		private:                   "in supabase-keys",
-		listed + lobby:            `could join the namespace "lobby"`,
+		listed + lobby:            `could join the namespace "a"`,
 		listed + forGuest + lobby: "<nil>",
 		listed + own + lobby:      `mount "/app/realtime/v1": connect is token`,
 	} {

@@ -57,10 +57,10 @@ type Env struct {
 
 // Client is the state of one connection. It has no lock, so only one goroutine at a time may use it.
 //
-// A client is open at first. It becomes broken after an invalid or oversized message, banned when a kick or the end of its
-// token ends the whole socket, and closed when its socket has ended. These states can overlap, and in each of them it
-// ignores new frames. Unless it is banned, a closed client still handles the messages that it has read. It is finished
-// when nothing is pending. These four flags are never cleared.
+// A client is open at first. It becomes broken after an invalid or oversized message, banned when a kick or the end of
+// its token ends the whole socket, and closed when its socket has ended. These states can overlap, and in each of them
+// it ignores new frames. Unless it is banned, a closed client still handles the messages that it has read. It is
+// finished when nothing is pending. These four flags are never cleared.
 //
 // Between two steps, channels has at most one channel for each name, so the messages for a topic share one queue.
 type Client struct {

@@ -38,11 +38,13 @@ func TestAnExpiredTokenEndsWhatItOpened(t *testing.T) {
 			connect: token, ns: private, want: asked, later: []string{failure("token expired"), closedByExpiry},
 		},
 
-		"renewed in the grace time":       {connect: token, late: next, want: asked},
-		"renewed behind a handler":        {connect: handler, late: next, want: asked},
-		"renewed early":                   {connect: token, early: next},
-		"renewed early beside a join":     {connect: token, ns: private, join: expiring(600, ""), early: next},
-		"renewed early with other claims": {connect: handler, early: expiring(3600, ",'a':1"), want: asked, later: closed},
+		"renewed in the grace time":   {connect: token, late: next, want: asked},
+		"renewed behind a handler":    {connect: handler, late: next, want: asked},
+		"renewed early":               {connect: token, early: next},
+		"renewed early beside a join": {connect: token, ns: private, join: expiring(600, ""), early: next},
+		"renewed early with other claims": {
+			connect: handler, early: expiring(3600, ",'a':1"), want: asked, later: closed,
+		},
 		"renewed with other claims": {
 			connect: handler, late: expiring(3600, ",'a':1"), want: asked,
 			reply: []string{"changed [a]", "close 1001 authorization expired"},
