@@ -26,7 +26,7 @@ const (
 // time, and holds no lock that deliveries need.
 //
 // What is no longer allowed ends at once. A connection that needs a new decision waits in outdated, and only Run
-// removes it from there.
+// removes it from there. So does a suspended one, whose turn closes it.
 type review struct {
 	edge *Edge
 	wake chan struct{} // capacity one: outdated has a new element
@@ -35,6 +35,8 @@ type review struct {
 	outdated []transport.Conn
 	deadline time.Time      // for all of them
 	before   *namespace.Set // the namespaces before the reload that outdated the first of them
+
+	suspended map[uint64]suspension // some of them, by the id of their connection
 }
 
 // replaced records the namespaces that a reload has replaced.
@@ -120,6 +122,18 @@ func (r *review) postpone(outdated ...transport.Conn) {
 	wait.Wake(r.wake)
 }
 
+// closeInTurn adds suspended clients.
+func (r *review) closeInTurn(clients []suspension) {
+	conns := make([]transport.Conn, len(clients))
+	r.mu.Lock()
+	for i, s := range clients {
+		conns[i] = s.conn
+		r.suspended[s.conn.ID()] = s
+	}
+	r.mu.Unlock()
+	r.postpone(conns...)
+}
+
 // first returns the first outdated connection, or nil. share is its part of the remaining time.
 func (r *review) first() (c transport.Conn, before *namespace.Set, share time.Duration) {
 	r.mu.Lock()
@@ -141,16 +155,41 @@ func (r *review) step() <-chan time.Time {
 
 	proceed := share <= redecideInterval
 	if !proceed {
-		proceed = r.edge.pacer.admitRejoin(conn{c}, before)
+		proceed = r.admit(c, before)
 	}
 	if proceed {
-		r.mu.Lock()
-		r.outdated[0] = nil
-		r.outdated = r.outdated[1:]
-		r.mu.Unlock()
-		r.one(c, session.Change{Rejoin: true})
+		r.redecideFirst(c)
 	}
 	return time.After(min(redecideInterval, share))
+}
+
+// admit reports whether the handlers have room for the calls that the turn of c causes.
+func (r *review) admit(c transport.Conn, before *namespace.Set) bool {
+	r.mu.Lock()
+	s, suspended := r.suspended[c.ID()]
+	r.mu.Unlock()
+
+	if !suspended {
+		return r.edge.pacer.admitRejoin(conn{c}, before)
+	}
+	_, ok := r.edge.pacer.poller.Admit(s.cost)
+	return ok
+}
+
+// redecideFirst gives c, which is the first outdated connection, its turn.
+func (r *review) redecideFirst(c transport.Conn) {
+	r.mu.Lock()
+	r.outdated[0] = nil
+	r.outdated = r.outdated[1:]
+	s, suspended := r.suspended[c.ID()]
+	delete(r.suspended, c.ID())
+	r.mu.Unlock()
+
+	if suspended {
+		s.close()
+	} else {
+		r.one(c, session.Change{Rejoin: true})
+	}
 }
 
 // Run ends outdated channels and sockets, and reviews all sessions when token keys change,

@@ -111,6 +111,33 @@ func TestDisconnectCallsEveryEdge(t *testing.T) {
 	})
 }
 
+func TestDisconnectAlsoCallsAnEdgeThatAttachesMeanwhile(t *testing.T) {
+	inFleet(t, 1, func(t *testing.T, f *fleet) {
+		slow, _ := f.calledEdge("slow", func(call *meshv1.EdgeCall) *meshv1.EdgeResponse {
+			time.Sleep(2 * time.Second) // virtual time
+			return ended(1, 0)(call)
+		})
+		defer slow.stop()
+		f.converge()
+
+		result := make(chan *routerv1.DisconnectResponse)
+		go func() {
+			closed, err := f.nodes[0].api.Disconnect(t.Context(), disconnectUser("u"))
+			if err != nil {
+				t.Error(err)
+			}
+			result <- closed
+		}()
+		time.Sleep(100 * time.Millisecond) // virtual time
+		late, _ := f.calledEdge("late", ended(2, 0))
+		defer late.stop()
+
+		if got := <-result; got.GetConnections() != 3 || got.GetEdges() != 2 {
+			t.Errorf("got %v, want 3 connections at 2 edges", got)
+		}
+	})
+}
+
 func TestResponseConfirmsAPrefix(t *testing.T) {
 	inFleet(t, 1, func(t *testing.T, f *fleet) {
 		current, _ := f.calledEdge("current", func(*meshv1.EdgeCall) *meshv1.EdgeResponse {

@@ -14,7 +14,8 @@
 // the chain in chain.go, which checks the API key, writes the audit log, and waits for the fleet.
 //
 // Two calls do not pass the exchange: the router sends a Disconnect of a backend to all
-// edges, and a Poll of one edge to another edge. Both use the streams of the edges.
+// edges, and a Poll of one edge to another edge. Both use the streams of the edges. The exchange
+// only says which edges must confirm a Disconnect, and which peers can relay it.
 //
 // Package handlers passes calls of edges to backends. It is independent of the other
 // packages.

@@ -143,6 +143,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	options.Trace = monitor.NewTrace(tel.Tracer, monitor.StoreAttributes(cfg.HistoryStore, cfg.storeName()), counted)
 	r.status = &ownership.Status{Reach: r.storeReach, Sole: deps.Solo != nil && deps.store == nil}
 	options.Status = r.status
+	options.Site = cfg.Site
 	x, sites, err := newExchange(cfg, deps, options, r)
 	if err != nil {
 		return nil, err
@@ -201,6 +202,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	})
 	serving := api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Late: r.latePublishes(), Sessions: r.sessions}
 	serving.Namespaces = r.topics
+	serving.Incarnation, serving.Site, serving.Peer = self.Incarnation, cfg.Site, m.Conn
 	serving.Eraser = eraser{router: r}
 	r.backends = api.New(x, edges, histories, tel.Tracer, serving)
 	deps.backends = r.backends
@@ -229,7 +231,9 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.node.AddFindings(r.backends.Findings)
 	meshv1.RegisterHandoverServiceServer(public, r.sessions)
 	meshv1.RegisterErasureServiceServer(public, eraser{router: r})
-	meshv1.RegisterMeshServiceServer(public, &meshService{edges: edges, peers: m, inbound: &r.inbound, history: histories})
+	meshv1.RegisterMeshServiceServer(public, &meshService{
+		edges: edges, peers: m, inbound: &r.inbound, history: histories, backends: r.backends,
+	})
 
 	if deps.HTTP != nil {
 		services := httpapi.Services{
@@ -334,10 +338,11 @@ func (d Deps) complete(cfg Config) (_ Deps, err error) {
 type meshService struct {
 	meshv1.UnimplementedMeshServiceServer
 
-	edges   *attach.Server
-	peers   *peers.Mesh
-	inbound *atomic.Int64
-	history *historyReader
+	edges    *attach.Server
+	peers    *peers.Mesh
+	inbound  *atomic.Int64
+	history  *historyReader
+	backends *api.Server
 }
 
 // Attach implements skein.mesh.v1.
@@ -353,6 +358,13 @@ func (s *meshService) ReadHistory(ctx context.Context, req *meshv1.ReadHistoryRe
 // Poll implements skein.mesh.v1.
 func (s *meshService) Poll(ctx context.Context, req *meshv1.PollRequest) (*meshv1.PollResponse, error) {
 	return s.edges.Poll(ctx, req)
+}
+
+// RelayDisconnect implements skein.mesh.v1.
+func (s *meshService) RelayDisconnect(
+	ctx context.Context, req *meshv1.RelayDisconnectRequest,
+) (*meshv1.RelayDisconnectResponse, error) {
+	return s.backends.RelayDisconnect(ctx, req)
 }
 
 // Peer implements skein.mesh.v1.

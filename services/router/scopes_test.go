@@ -37,7 +37,7 @@ func TestEachMethodRequiresItsScope(t *testing.T) {
 			"skein.admin.v1.KeyService/ListGossipKeys RotateGossipKeys",
 		},
 		apikey.Mesh: {
-			"skein.mesh.v1.MeshService/Attach Peer Poll ReadHistory",
+			"skein.mesh.v1.MeshService/Attach Peer Poll ReadHistory RelayDisconnect",
 			"skein.mesh.v1.HandlerCallService/CallHandlers",
 			"skein.mesh.v1.HandlerLoadService/GetHandlerLoad",
 			"skein.mesh.v1.EdgeListService/ListEdges",

@@ -51,6 +51,11 @@ func (c *fleet) connect(e *edgeNode) *client {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	return c.newClient(raw, read)
+}
+
+// newClient serves a socket after its handshake.
+func (c *fleet) newClient(raw net.Conn, read *bufio.Reader) *client {
 	cl := &client{
 		t: c.t, conn: raw, read: read, done: make(chan struct{}),
 		joinRefs: map[string]string{}, replies: map[string]string{}, numbered: map[string][]int{},

@@ -16,6 +16,7 @@
 // partitions_test.go divides fleets at random, and excuses no silent loss. Its fleet (divided_test.go) needs neither
 // Node nor Redis. rounds_test.go has fixed partitions, and limits the refetches after ordinary failures.
 // bookmarks_test.go has the cursors of clients that are offline during a partition.
+// bans_judge_test.go bans users during the random partitions, and bans_test.go while their edge is away.
 //
 // slow_test.go pauses processes and lets edges fall behind, and pauses_test.go judges what stock clients receive then.
 // In the random tests, each process draws its failure_timeout (timeouts_test.go).

@@ -13,6 +13,7 @@ import (
 // partitionPlan draws the steps of one seed.
 type partitionPlan struct {
 	*divided
+	bans *banJudge
 
 	random     *rand.Rand
 	edgesAt    side // of the edges that come with new routers on the near side
@@ -31,16 +32,17 @@ func TestPartitionsUnderFaults(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 14))
 		n := pick(random, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6+random.IntN(4), 6+random.IntN(4))
-		s := size{routers: n, edges: n, seed: seed}
+		s := size{routers: n, edges: n, seed: seed, tokenKeys: tokenKeys(t)}
 		if n <= 4 && random.IntN(4) == 0 {
 			s.timeouts = drawTimeouts(seed)
 		}
 
 		runDivided(t, s, 3, func(d *divided) {
-			p := &partitionPlan{divided: d, random: random}
+			p := &partitionPlan{divided: d, bans: newBanJudge(d), random: random}
 			d.how = pick(random, dropped, dropped, reset, refused)
 			d.log(n, "hosts, timeouts", s.timeouts, "packets are", d.how)
 			p.run()
+			p.bans.verdict()
 		})
 	})
 }
@@ -108,6 +110,7 @@ func (p *partitionPlan) begin() {
 
 // traffic publishes on both sides after a while. Only small fleets wait for long, because virtual time costs CPU time.
 func (p *partitionPlan) traffic() {
+	p.bans.banSoon()
 	longest := pick(p.random, 2*time.Second, 8*time.Second, 8*time.Second, 15*time.Second) + p.size.timeouts.extra()
 	if p.size.routers <= 3 && p.random.IntN(16) == 0 {
 		longest = 100 * time.Second

@@ -58,7 +58,7 @@ func methods() map[string]need {
 			"skein.mesh.v1.HandlerLoadService/GetHandlerLoad",
 			"skein.mesh.v1.HandoverService/Adopt Take Relay",
 			"skein.mesh.v1.LoadService/Report",
-			"skein.mesh.v1.MeshService/Attach Peer Poll ReadHistory",
+			"skein.mesh.v1.MeshService/Attach Peer Poll ReadHistory RelayDisconnect",
 			"skein.mesh.v1.ProbeService/Probe",
 			"skein.mesh.v1.TrackingService/Track",
 		},

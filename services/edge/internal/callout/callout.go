@@ -89,6 +89,8 @@ type Deps struct {
 	Limits *steps.Recent
 	// Draining reports whether the edge is moving all its clients away; may be nil.
 	Draining func() bool
+	// Lapses returns how often the edge has missed disconnects, and false while it cannot know; may be nil.
+	Lapses func() (count uint64, known bool)
 	// HasNamespace reports whether a pattern is that of a current namespace. The metrics of others are forgotten,
 	// unless it is nil.
 	HasNamespace func(topics string) bool
@@ -108,7 +110,8 @@ type Callout struct {
 	log        *slog.Logger
 	tracer     telemetry.Tracer
 	limits     *steps.Recent
-	draining   func() bool     // may be nil
+	draining   func() bool // may be nil
+	lapses     func() (count uint64, known bool)
 	inline     bool            // see [Deps.NonBlocking]
 	unfinished sync.WaitGroup  // jobs that have started, and connections that are closing
 	runCtx     context.Context // for calls without a context of their caller
@@ -138,6 +141,10 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 	c := &Callout{cfg: live.Fixed(cfg), flush: deps.FlushUntil, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
 	c.limits, c.draining = deps.Limits, deps.Draining
 	c.inline = deps.NonBlocking
+	c.lapses = deps.Lapses
+	if c.lapses == nil {
+		c.lapses = func() (uint64, bool) { return 0, true }
+	}
 
 	c.runCtx, c.end = context.WithCancel(context.Background()) //nolint:forbidigo // Run ends it
 	tel := cmp.Or(deps.Telemetry, telemetry.Nop())

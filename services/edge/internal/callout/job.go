@@ -31,6 +31,7 @@ type job struct {
 	done    func(error)
 	watch   watch
 	cause   context.Context // the trace for its wait in the queue; may be nil
+	lapses  uint64          // of the edge, when the job arrived
 
 	entry   turns.Entry[*job] // belongs to the pool
 	repeats int               // of a leave, after refusals
@@ -46,6 +47,7 @@ type job struct {
 func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 	call.Method = o.Method
 	j := &job{callSpec: o, callout: c, call: call, done: done, watch: c.metrics.begin(o), cause: c.tracedWait(o)}
+	j.lapses, _ = c.lapses()
 
 	who := callstream.CallerOf(call.Request, c.cfg().TenantClaim)
 	c.checkTenant(call, who.Tenant)
@@ -122,6 +124,14 @@ func (j *job) attempt() {
 		j.call.Deadline = ofCaller
 	}
 
+	if j.checkLapse() != nil {
+		go j.awaitReturn()
+		return
+	}
+	j.callRouters()
+}
+
+func (j *job) callRouters() {
 	j.untried = j.callout.routers.candidates(j.topic)
 	if len(j.untried) == 0 {
 		go j.awaitRouter()

@@ -25,6 +25,7 @@ import (
 //	lose     broadcasts may be missing          phx_error              handled  LeftLost
 //	Closed   the socket has closed              nothing                handled  LeftClosed
 //	ban      a backend, or the socket's token   close frame with 1001  dropped  LeftKicked
+//	Suspend  the edge may have missed a kick    nothing                dropped  LeftClosed
 //
 // Clients join again after phx_error, but not after phx_close. The queue can have these fates:
 //

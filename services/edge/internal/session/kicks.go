@@ -19,6 +19,7 @@ type kickLog struct {
 	mu     sync.Mutex        // guards the fields below
 	ring   []keptKick        // number n is at (n-1) % keptKicks
 	latest map[string]uint64 // the number of each user's latest kick in the ring
+	missed uint64            // the number of the latest [Directory.MissedKicks], or 0
 }
 
 type keptKick struct {
@@ -70,7 +71,7 @@ func (l *kickLog) since(mark uint64, user string, connection uint64) (kicks []pr
 	}
 
 	slices.Reverse(kicks)
-	return kicks, mark >= forgotten
+	return kicks, mark >= max(forgotten, l.missed)
 }
 
 // missedKicks is a session as [protocol.Kicks]. Its methods run within a step.

@@ -41,6 +41,7 @@ func TestJoinAppliesOnlyTheKicksOfItsUserSinceItsStart(t *testing.T) {
 		"this socket":      {func(m *mesh) { m.shared.Directory.KeepKick("ada", "", "", 1) }, "banned"},
 		"not the latest":   {func(m *mesh) { m.disconnect("ada", ""); m.disconnect("ada", "room:other") }, "banned"},
 		"the oldest kept":  {func(m *mesh) { m.disconnect("ada", ""); others(m, keptKicks-1) }, "banned"},
+		"unknown kicks":    {func(m *mesh) { m.shared.Directory.MissedKicks() }, "unavailable"},
 		"a forgotten kick": {func(m *mesh) { m.disconnect("ada", ""); others(m, keptKicks) }, "unavailable"},
 	} {
 		m, b := handled(t, session.DefaultLimits())

@@ -239,7 +239,7 @@ func (c *core) sweep(now time.Time, fx *effects) {
 		c.notePause()
 	}
 
-	c.expirePublishes(fx)
+	c.expirePublishes(c.now.Add(-c.timeout.Extend(OwnerTimeout)), fx)
 	c.completeAllBarriers(fx)
 	for _, stream := range c.streams {
 		c.measureLag(stream)

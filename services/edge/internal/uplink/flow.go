@@ -186,10 +186,9 @@ func (c *core) failOrRetry(stream *routerStream, fx *effects) {
 	}
 }
 
-// expirePublishes fails publishes after [OwnerTimeout]. It begins with the buffered ones, so
+// expirePublishes fails the publishes that began at or before cutoff. It begins with the buffered ones, so
 // that none of them is sent immediately before its timeout.
-func (c *core) expirePublishes(fx *effects) {
-	cutoff := c.now.Add(-c.timeout.Extend(OwnerTimeout))
+func (c *core) expirePublishes(cutoff time.Time, fx *effects) {
 	if c.buffered > 0 {
 		for _, f := range c.flows {
 			c.expireBuffered(f, cutoff, fx)

@@ -16,6 +16,7 @@ import (
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/pump"
+	"github.com/skein-mesh/skein/internal/tally"
 	"github.com/skein-mesh/skein/pkg/queue"
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -136,6 +137,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 
 	newOverrides := choice.Changes(l.uplink.overrides)
 	rivals := l.uplink.core.lastingRivals(stream)
+	var talliesSent tally.Cursor
 	err := pump.Stream[item, meshv1.AttachRequest, meshv1.AttachResponse]{
 		First: first,
 		Queue: stream.out,
@@ -145,6 +147,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 			return &meshv1.AttachRequest{
 				Heartbeat: true, Received: stream.received.Load(), Overrides: newOverrides(),
 				Rivals: rivals(), Absent: newAbsent(),
+				Tallies: l.uplink.lapses.tallies.Changes(&talliesSent, time.Now()),
 			}
 		},
 		Handle: func(m *meshv1.AttachResponse) error {
@@ -173,6 +176,7 @@ type receiver struct {
 	next             *meshv1.Position // of the next delivery; nil until the router has sent a position
 	unconfirmedBytes int              // of the deliveries since deliver last queued a confirmation
 	rounds           uint64           // the router's count of them in its last report
+	question         question         // that waits for its acknowledgement
 	fx               effects          // reused for each message, to save allocations
 }
 
@@ -192,6 +196,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	if o := m.GetOverrides(); o != nil && u.deps.Overrides != nil {
 		u.deps.Overrides.Learn(o, time.Now())
 	}
+	r.checkLapse(m)
 	if v := m.GetView(); v != nil {
 		if r.stream.view == nil {
 			r.accepted(r.stream.id)
@@ -201,6 +206,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		}
 	}
 
+	r.keepInTouch(m)
 	if rounds := m.GetRounds(); rounds != nil {
 		r.noteRounds(rounds)
 	}
@@ -229,6 +235,9 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	}
 
 	for _, call := range m.GetCalls() {
+		if t := call.GetTally(); t != nil {
+			u.lapses.arrived(t)
+		}
 		r.stream.calls.begin(ctx, call)
 	}
 
@@ -265,6 +274,11 @@ func (r *receiver) end(err error) {
 	if status.Code(err) == codes.DeadlineExceeded {
 		r.stream.dismissed = true
 		u.deps.Pauses.Blame("Routers closed the streams of the edge, and its clients may have appeared offline.")
+	}
+
+	endedBySilence := r.stream.timedOut || r.stream.dismissed
+	if r.stream.view != nil && !endedBySilence {
+		u.lapses.closed(r.router(), time.Now())
 	}
 
 	// After a pause of the process, this goroutine may be the first to run. The sweep notices the pause before detach

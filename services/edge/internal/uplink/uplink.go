@@ -62,6 +62,9 @@ type Deps struct {
 	Calls  Calls       // handles the calls of routers; nil if there are none
 	Behind func() bool // reports that the edge cannot write deliveries as fast as they arrive; may be nil
 
+	// Suspend returns when the clients that a lapse can concern receive and send nothing more; it may be nil.
+	Suspend func(Lapse)
+
 	// Probe is Dial for addresses that may belong to anybody; nil turns probes off.
 	Probe func(address string) (*grpc.ClientConn, error)
 	// Resolve returns the IP addresses of a host for probes; it may be nil.
@@ -113,6 +116,7 @@ type Uplink struct {
 	counters counters
 	absences absences
 	rounds   rounds
+	lapses   *lapses
 	running  sync.WaitGroup // the goroutines of links and probes
 }
 
@@ -121,6 +125,7 @@ func New(cfg Config, deps Deps) *Uplink {
 	u := &Uplink{cfg: cfg, deps: deps, core: newCore(cfg.QueueBytes, time.Now())}
 	u.core.timeout = deps.FailureTimeout
 	u.rounds.told = time.Now()
+	u.lapses = newLapses(time.Now())
 	u.absences.reports = map[ring.Member]absenceReport{}
 	u.prober = &prober{uplink: u, probes: map[string]*probe{}}
 	u.counters.createHistograms(deps.Meter)

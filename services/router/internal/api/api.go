@@ -9,8 +9,10 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -33,14 +35,18 @@ const DefaultQueueBytes = 8 << 20
 
 // Config of the API.
 type Config struct {
-	ID         string // of this router
-	QueueBytes int    // maximum size of the queue of one subscriber
+	ID          string // of this router
+	Incarnation uint64 // of this router
+	Site        string // of this router; may be empty
+	QueueBytes  int    // maximum size of the queue of one subscriber
 
 	Namespaces func() *namespace.Set // the current ones, for their rules about publishes; may be nil
 	Late       *solo.Late            // exceptions to [Server.Refuse]; nil for none
 
 	Sessions *handover.Sessions // serves subscriptions with a resume token; nil ignores the token
 	Eraser   Eraser             // nil leaves ClearHistory unimplemented
+
+	Peer func(id string) (grpc.ClientConnInterface, bool) // returns the connection to another router
 }
 
 // Server implements RouterService. All methods may be called concurrently.
@@ -57,6 +63,8 @@ type Server struct {
 	histories Histories
 	locating  *semaphore.Weighted // see [maxLocating]
 	warnings  *openWarnings
+
+	disconnects atomic.Uint64 // the number of the last one that went to all edges
 
 	mu       sync.Mutex // guards the fields below
 	refusing bool

@@ -31,6 +31,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/pump"
+	"github.com/skein-mesh/skein/internal/tally"
 	"github.com/skein-mesh/skein/pkg/queue"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/exchange"
@@ -98,7 +99,9 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 	p := &edgeStream{server: s, out: queue.New(s.queueBytes, item.cost), kick: cancel}
 	newOverrides := choice.Changes(s.overrides.Get)
 	heartbeat := func() *meshv1.AttachResponse {
-		return &meshv1.AttachResponse{Heartbeat: true, Overrides: newOverrides(), Rounds: s.exchange.Rounds()}
+		return &meshv1.AttachResponse{
+			Heartbeat: true, Overrides: newOverrides(), Rounds: s.exchange.Rounds(), Tallies: p.newTallies(),
+		}
 	}
 
 	err := pump.Stream[item, meshv1.AttachResponse, meshv1.AttachRequest]{
@@ -148,6 +151,8 @@ type edgeStream struct {
 	calls   calls
 	twin    twin // guarded by the mutex of the server
 
+	talliesSent tally.Cursor // owned by the sender
+
 	mu   sync.Mutex // held while attaching and detaching
 	over bool       // a hello that arrives now must not attach the stream
 }
@@ -166,6 +171,7 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 		}
 	}
 
+	x.LearnTallies(m.GetTallies())
 	if m.GetReceived() != 0 {
 		p.kept.confirm(m.GetReceived())
 	}
@@ -195,6 +201,11 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 		p.server.overrides.Offer(o)
 	}
 	return nil
+}
+
+// newTallies is part of every message, so no delivery can overtake a disconnect that the edge has missed.
+func (p *edgeStream) newTallies() []*meshv1.Tally {
+	return p.server.exchange.Tallies().Changes(&p.talliesSent, time.Now())
 }
 
 // adopted reports the view of the edge, unless this stream has ended.

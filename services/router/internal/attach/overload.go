@@ -83,6 +83,7 @@ func (p *edgeStream) acknowledge(interests []*meshv1.Interest, ack *meshv1.Inter
 // pack packs items, and records which notices have left the queue.
 func (p *edgeStream) pack(items []item) *meshv1.AttachResponse {
 	m := pack(items)
+	m.Tallies = p.newTallies()
 	if m.GetView() != nil { // a new edge must know of an absence that ends before the first heartbeat
 		m.Rounds = p.server.exchange.Rounds()
 	}

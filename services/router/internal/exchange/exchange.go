@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/skein-mesh/skein/internal/tally"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
@@ -58,6 +59,7 @@ type Exchange struct {
 	// These need no lock.
 	budget     publish.Budget
 	traffic    trafficSampler
+	tallies    tally.List
 	lastActive atomic.Int64 // when this router last handled a publish while leaving, in nanoseconds since 1970
 }
 

@@ -62,6 +62,8 @@ type Options struct {
 	// History returns the limits for the history of a topic, or nil if it has none. History
 	// is nil if no topic has one.
 	History func(topic string) *namespace.History
+	// Site is the name of this site; it may be empty.
+	Site string
 	// Bridge connects this site with others. Nil if there are none.
 	Bridge Bridge
 	// Store keeps the histories. Nil keeps them in the memory of the routers.

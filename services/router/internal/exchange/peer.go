@@ -32,6 +32,9 @@ func (x *Exchange) LinkUp(id string, link publish.Link) {
 	x.absence.LinkUp(id, x.opts.Now())
 	x.standby.LinkUp(id)
 	x.logs.Connected(id)
+	if tallies := x.tallies.All(x.opts.Now()); len(tallies) > 0 {
+		link.Control(&meshv1.PeerRequest{Tallies: tallies})
+	}
 
 	x.audience.Backends.LinkUp(id)
 	x.audience.Routers.LinkUp(id)

@@ -70,6 +70,8 @@ func (a *accepted) handle(m *meshv1.PeerRequest) error {
 		}
 	}
 
+	a.exchange.LearnTallies(m.GetTallies())
+
 	joining := m.GetSubscriptions() != nil && a.joining()
 	if hasState(m) {
 		a.exchange.HandlePeerState(a.in, m)

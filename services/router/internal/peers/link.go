@@ -246,6 +246,7 @@ func packRequest(items []outItem) *meshv1.PeerRequest {
 			m.HistoryQuery = cmp.Or(it.control.GetHistoryQuery(), m.GetHistoryQuery())
 			m.HistoryNotes = append(m.HistoryNotes, it.control.GetHistoryNotes()...)
 			m.NoHistories = max(m.GetNoHistories(), it.control.GetNoHistories())
+			m.Tallies = append(m.Tallies, it.control.GetTallies()...)
 			m.Cuts = append(m.Cuts, it.control.GetCuts()...)
 			m.Absence = cmp.Or(it.control.GetAbsence(), m.GetAbsence())
 			m.StoreReach = cmp.Or(it.control.GetStoreReach(), m.GetStoreReach())

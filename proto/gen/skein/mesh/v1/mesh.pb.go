@@ -333,7 +333,10 @@ type AttachRequest struct {
 	Absent []*AbsentRouter `protobuf:"bytes,9,rep,name=absent,proto3" json:"absent,omitempty"`
 	// Rivals is sent with each heartbeat. It has the routers that this edge hears, and that own topics
 	// in a view without the receiver.
-	Rivals        []*Member `protobuf:"bytes,10,rep,name=rivals,proto3" json:"rivals,omitempty"`
+	Rivals []*Member `protobuf:"bytes,10,rep,name=rivals,proto3" json:"rivals,omitempty"`
+	// Tallies repeat those of the routers, so that they outlive them. The first heartbeat has all,
+	// and later ones have the changes.
+	Tallies       []*Tally `protobuf:"bytes,20,rep,name=tallies,proto3" json:"tallies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -434,6 +437,13 @@ func (x *AttachRequest) GetAbsent() []*AbsentRouter {
 func (x *AttachRequest) GetRivals() []*Member {
 	if x != nil {
 		return x.Rivals
+	}
+	return nil
+}
+
+func (x *AttachRequest) GetTallies() []*Tally {
+	if x != nil {
+		return x.Tallies
 	}
 	return nil
 }
@@ -795,7 +805,10 @@ type AttachResponse struct {
 	// The edge processes them before the view.
 	Overrides *v1.Overrides `protobuf:"bytes,11,opt,name=overrides,proto3" json:"overrides,omitempty"`
 	// Rounds is sent with each heartbeat.
-	Rounds        *Rounds `protobuf:"bytes,12,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	Rounds *Rounds `protobuf:"bytes,12,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	// Tallies are those that have changed since the previous message. The edge processes them
+	// before the view, and before anything that reaches a client.
+	Tallies       []*Tally `protobuf:"bytes,20,rep,name=tallies,proto3" json:"tallies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -907,6 +920,13 @@ func (x *AttachResponse) GetRounds() *Rounds {
 	return nil
 }
 
+func (x *AttachResponse) GetTallies() []*Tally {
+	if x != nil {
+		return x.Tallies
+	}
+	return nil
+}
+
 // InterestAck acknowledges the interest entries of an edge.
 type InterestAck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1007,7 +1027,9 @@ type PeerRequest struct {
 	// StoreReach is sent on a new stream and after each change.
 	StoreReach *StoreReach `protobuf:"bytes,17,opt,name=store_reach,json=storeReach,proto3" json:"store_reach,omitempty"`
 	// EdgeChanges update the latest list of edges, which may be in this batch.
-	EdgeChanges   []*EdgeChange `protobuf:"bytes,18,rep,name=edge_changes,json=edgeChanges,proto3" json:"edge_changes,omitempty"`
+	EdgeChanges []*EdgeChange `protobuf:"bytes,18,rep,name=edge_changes,json=edgeChanges,proto3" json:"edge_changes,omitempty"`
+	// Tallies has all of them on a new stream, and that of the sender after each change.
+	Tallies       []*Tally `protobuf:"bytes,20,rep,name=tallies,proto3" json:"tallies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1157,6 +1179,13 @@ func (x *PeerRequest) GetStoreReach() *StoreReach {
 func (x *PeerRequest) GetEdgeChanges() []*EdgeChange {
 	if x != nil {
 		return x.EdgeChanges
+	}
+	return nil
+}
+
+func (x *PeerRequest) GetTallies() []*Tally {
+	if x != nil {
+		return x.Tallies
 	}
 	return nil
 }
@@ -2287,7 +2316,9 @@ type EdgeCall struct {
 	//	*EdgeCall_SetLogLevel
 	//	*EdgeCall_SetSampling
 	//	*EdgeCall_Reload
-	Call          isEdgeCall_Call `protobuf_oneof:"call"`
+	Call isEdgeCall_Call `protobuf_oneof:"call"`
+	// Tally is set for a disconnect that goes to all edges. Its latest has the number of this one.
+	Tally         *Tally `protobuf:"bytes,10,opt,name=tally,proto3" json:"tally,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2404,6 +2435,13 @@ func (x *EdgeCall) GetReload() *Reload {
 		if x, ok := x.Call.(*EdgeCall_Reload); ok {
 			return x.Reload
 		}
+	}
+	return nil
+}
+
+func (x *EdgeCall) GetTally() *Tally {
+	if x != nil {
+		return x.Tally
 	}
 	return nil
 }
@@ -2780,6 +2818,126 @@ func (x *Disconnected) GetChannels() uint64 {
 	return 0
 }
 
+// RelayDisconnectRequest is a disconnect for one edge.
+type RelayDisconnectRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Edge that receives it.
+	Edge string `protobuf:"bytes,1,opt,name=edge,proto3" json:"edge,omitempty"`
+	// Disconnect to pass on.
+	Disconnect *Disconnect `protobuf:"bytes,2,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	// Tally is as in EdgeCall.
+	Tally *Tally `protobuf:"bytes,3,opt,name=tally,proto3" json:"tally,omitempty"`
+	// Earlier has the tallies of the caller. They must reach the edge first, or the number of this
+	// disconnect would hide one that the edge has missed.
+	Earlier       []*Tally `protobuf:"bytes,4,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelayDisconnectRequest) Reset() {
+	*x = RelayDisconnectRequest{}
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayDisconnectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayDisconnectRequest) ProtoMessage() {}
+
+func (x *RelayDisconnectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayDisconnectRequest.ProtoReflect.Descriptor instead.
+func (*RelayDisconnectRequest) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *RelayDisconnectRequest) GetEdge() string {
+	if x != nil {
+		return x.Edge
+	}
+	return ""
+}
+
+func (x *RelayDisconnectRequest) GetDisconnect() *Disconnect {
+	if x != nil {
+		return x.Disconnect
+	}
+	return nil
+}
+
+func (x *RelayDisconnectRequest) GetTally() *Tally {
+	if x != nil {
+		return x.Tally
+	}
+	return nil
+}
+
+func (x *RelayDisconnectRequest) GetEarlier() []*Tally {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// RelayDisconnectResponse is the confirmation of the edge.
+type RelayDisconnectResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Disconnected is what it has closed.
+	Disconnected  *Disconnected `protobuf:"bytes,1,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelayDisconnectResponse) Reset() {
+	*x = RelayDisconnectResponse{}
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayDisconnectResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayDisconnectResponse) ProtoMessage() {}
+
+func (x *RelayDisconnectResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayDisconnectResponse.ProtoReflect.Descriptor instead.
+func (*RelayDisconnectResponse) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *RelayDisconnectResponse) GetDisconnected() *Disconnected {
+	if x != nil {
+		return x.Disconnected
+	}
+	return nil
+}
+
 // PollRequest is one HTTP request of a long-poll session.
 type PollRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2801,7 +2959,7 @@ type PollRequest struct {
 
 func (x *PollRequest) Reset() {
 	*x = PollRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2971,7 @@ func (x *PollRequest) String() string {
 func (*PollRequest) ProtoMessage() {}
 
 func (x *PollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +2984,7 @@ func (x *PollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollRequest.ProtoReflect.Descriptor instead.
 func (*PollRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{28}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PollRequest) GetEdge() string {
@@ -2884,7 +3042,7 @@ type PollMessage struct {
 
 func (x *PollMessage) Reset() {
 	*x = PollMessage{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2896,7 +3054,7 @@ func (x *PollMessage) String() string {
 func (*PollMessage) ProtoMessage() {}
 
 func (x *PollMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2909,7 +3067,7 @@ func (x *PollMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollMessage.ProtoReflect.Descriptor instead.
 func (*PollMessage) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{29}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PollMessage) GetData() []byte {
@@ -2943,7 +3101,7 @@ type PollResponse struct {
 
 func (x *PollResponse) Reset() {
 	*x = PollResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2955,7 +3113,7 @@ func (x *PollResponse) String() string {
 func (*PollResponse) ProtoMessage() {}
 
 func (x *PollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2968,7 +3126,7 @@ func (x *PollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollResponse.ProtoReflect.Descriptor instead.
 func (*PollResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{30}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PollResponse) GetStatus() uint32 {
@@ -2996,7 +3154,7 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1bskein/mesh/v1/absence.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\x9e\x02\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1bskein/mesh/v1/absence.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x19skein/mesh/v1/tally.proto\x1a\x18skein/mesh/v1/view.proto\"\x9e\x02\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -3011,7 +3169,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
 	"\bPosition\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xde\x03\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\x8e\x04\n" +
 	"\rAttachRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x123\n" +
 	"\binterest\x18\x02 \x03(\v2\x17.skein.mesh.v1.InterestR\binterest\x124\n" +
@@ -3023,7 +3181,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\toverrides\x18\b \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\x123\n" +
 	"\x06absent\x18\t \x03(\v2\x1b.skein.mesh.v1.AbsentRouterR\x06absent\x12-\n" +
 	"\x06rivals\x18\n" +
-	" \x03(\v2\x15.skein.mesh.v1.MemberR\x06rivalsJ\x04\b\v\x10\fR\x06former\"\xc2\x01\n" +
+	" \x03(\v2\x15.skein.mesh.v1.MemberR\x06rivals\x12.\n" +
+	"\atallies\x18\x14 \x03(\v2\x14.skein.mesh.v1.TallyR\atalliesJ\x04\b\v\x10\fR\x06former\"\xc2\x01\n" +
 	"\bInterest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\x04R\x04view\x12\x14\n" +
@@ -3050,7 +3209,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x1c\n" +
 	"\tuncertain\x18\x05 \x01(\bR\tuncertain\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1a\n" +
-	"\brepeated\x18\a \x01(\bR\brepeated\"\x8b\x04\n" +
+	"\brepeated\x18\a \x01(\bR\brepeated\"\xbb\x04\n" +
 	"\x0eAttachResponse\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12'\n" +
 	"\x04view\x18\x02 \x01(\v2\x13.skein.mesh.v1.ViewR\x04view\x128\n" +
@@ -3064,11 +3223,12 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05calls\x18\b \x03(\v2\x17.skein.mesh.v1.EdgeCallR\x05calls\x12+\n" +
 	"\x04next\x18\t \x01(\v2\x17.skein.mesh.v1.PositionR\x04next\x127\n" +
 	"\toverrides\x18\v \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\x12-\n" +
-	"\x06rounds\x18\f \x01(\v2\x15.skein.mesh.v1.RoundsR\x06roundsJ\x04\b\n" +
+	"\x06rounds\x18\f \x01(\v2\x15.skein.mesh.v1.RoundsR\x06rounds\x12.\n" +
+	"\atallies\x18\x14 \x03(\v2\x14.skein.mesh.v1.TallyR\atalliesJ\x04\b\n" +
 	"\x10\v\"3\n" +
 	"\vInterestAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04view\x18\x02 \x01(\x04R\x04view\"\xef\x06\n" +
+	"\x04view\x18\x02 \x01(\x04R\x04view\"\x9f\a\n" +
 	"\vPeerRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12B\n" +
 	"\rsubscriptions\x18\x02 \x01(\v2\x1c.skein.mesh.v1.SubscriptionsR\rsubscriptions\x122\n" +
@@ -3090,7 +3250,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x04cuts\x18\x10 \x03(\x06R\x04cuts\x12:\n" +
 	"\vstore_reach\x18\x11 \x01(\v2\x19.skein.mesh.v1.StoreReachR\n" +
 	"storeReach\x12<\n" +
-	"\fedge_changes\x18\x12 \x03(\v2\x19.skein.mesh.v1.EdgeChangeR\vedgeChangesJ\x04\b\x04\x10\x05R\tinterests\"&\n" +
+	"\fedge_changes\x18\x12 \x03(\v2\x19.skein.mesh.v1.EdgeChangeR\vedgeChanges\x12.\n" +
+	"\atallies\x18\x14 \x03(\v2\x14.skein.mesh.v1.TallyR\atalliesJ\x04\b\x04\x10\x05R\tinterests\"&\n" +
 	"\n" +
 	"StoreReach\x12\x18\n" +
 	"\apercent\x18\x01 \x01(\rR\apercent\"\x94\x01\n" +
@@ -3167,7 +3328,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x04acks\x18\x02 \x03(\v2\x19.skein.mesh.v1.PublishAckR\x04acks\x12+\n" +
 	"\x11subscriptions_ack\x18\x03 \x01(\x04R\x10subscriptionsAck\x12\x1c\n" +
 	"\theartbeat\x18\x04 \x01(\bR\theartbeat\x12\x18\n" +
-	"\ajoining\x18\x05 \x01(\bR\ajoining\"\xb3\x03\n" +
+	"\ajoining\x18\x05 \x01(\bR\ajoining\"\xdf\x03\n" +
 	"\bEdgeCall\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12;\n" +
 	"\n" +
@@ -3179,7 +3340,9 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\bdescribe\x18\x06 \x01(\bH\x00R\bdescribe\x12@\n" +
 	"\rset_log_level\x18\a \x01(\v2\x1a.skein.mesh.v1.SetLogLevelH\x00R\vsetLogLevel\x12?\n" +
 	"\fset_sampling\x18\b \x01(\v2\x1a.skein.mesh.v1.SetSamplingH\x00R\vsetSampling\x12/\n" +
-	"\x06reload\x18\t \x01(\v2\x15.skein.mesh.v1.ReloadH\x00R\x06reloadB\x06\n" +
+	"\x06reload\x18\t \x01(\v2\x15.skein.mesh.v1.ReloadH\x00R\x06reload\x12*\n" +
+	"\x05tally\x18\n" +
+	" \x01(\v2\x14.skein.mesh.v1.TallyR\x05tallyB\x06\n" +
 	"\x04call\"\xc2\x03\n" +
 	"\fEdgeResponse\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12A\n" +
@@ -3202,7 +3365,16 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"R\n" +
 	"\fDisconnected\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x04R\vconnections\x12\x1a\n" +
-	"\bchannels\x18\x02 \x01(\x04R\bchannelsJ\x04\b\x03\x10\x04\"\xbb\x01\n" +
+	"\bchannels\x18\x02 \x01(\x04R\bchannelsJ\x04\b\x03\x10\x04\"\xc3\x01\n" +
+	"\x16RelayDisconnectRequest\x12\x12\n" +
+	"\x04edge\x18\x01 \x01(\tR\x04edge\x129\n" +
+	"\n" +
+	"disconnect\x18\x02 \x01(\v2\x19.skein.mesh.v1.DisconnectR\n" +
+	"disconnect\x12*\n" +
+	"\x05tally\x18\x03 \x01(\v2\x14.skein.mesh.v1.TallyR\x05tally\x12.\n" +
+	"\aearlier\x18\x04 \x03(\v2\x14.skein.mesh.v1.TallyR\aearlier\"Z\n" +
+	"\x17RelayDisconnectResponse\x12?\n" +
+	"\fdisconnected\x18\x01 \x01(\v2\x1b.skein.mesh.v1.DisconnectedR\fdisconnected\"\xbb\x01\n" +
 	"\vPollRequest\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x18\n" +
@@ -3221,12 +3393,13 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x19PUBLISH_ERROR_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19PUBLISH_ERROR_UNAVAILABLE\x10\x01\x12\x1c\n" +
 	"\x18PUBLISH_ERROR_OVERLOADED\x10\x02\x12\x1b\n" +
-	"\x17PUBLISH_ERROR_TOO_LARGE\x10\x032\xb4\x02\n" +
+	"\x17PUBLISH_ERROR_TOO_LARGE\x10\x032\x96\x03\n" +
 	"\vMeshService\x12I\n" +
 	"\x06Attach\x12\x1c.skein.mesh.v1.AttachRequest\x1a\x1d.skein.mesh.v1.AttachResponse(\x010\x01\x12C\n" +
 	"\x04Peer\x12\x1a.skein.mesh.v1.PeerRequest\x1a\x1b.skein.mesh.v1.PeerResponse(\x010\x01\x12?\n" +
 	"\x04Poll\x12\x1a.skein.mesh.v1.PollRequest\x1a\x1b.skein.mesh.v1.PollResponse\x12T\n" +
-	"\vReadHistory\x12!.skein.mesh.v1.ReadHistoryRequest\x1a\".skein.mesh.v1.ReadHistoryResponseB<Z:github.com/skein-mesh/skein/proto/gen/skein/mesh/v1;meshv1b\x06proto3"
+	"\vReadHistory\x12!.skein.mesh.v1.ReadHistoryRequest\x1a\".skein.mesh.v1.ReadHistoryResponse\x12`\n" +
+	"\x0fRelayDisconnect\x12%.skein.mesh.v1.RelayDisconnectRequest\x1a&.skein.mesh.v1.RelayDisconnectResponseB<Z:github.com/skein-mesh/skein/proto/gen/skein/mesh/v1;meshv1b\x06proto3"
 
 var (
 	file_skein_mesh_v1_mesh_proto_rawDescOnce sync.Once
@@ -3241,57 +3414,60 @@ func file_skein_mesh_v1_mesh_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_mesh_v1_mesh_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_skein_mesh_v1_mesh_proto_goTypes = []any{
-	(PublishError)(0),           // 0: skein.mesh.v1.PublishError
-	(*Hello)(nil),               // 1: skein.mesh.v1.Hello
-	(*HistoryRules)(nil),        // 2: skein.mesh.v1.HistoryRules
-	(*Position)(nil),            // 3: skein.mesh.v1.Position
-	(*AttachRequest)(nil),       // 4: skein.mesh.v1.AttachRequest
-	(*Interest)(nil),            // 5: skein.mesh.v1.Interest
-	(*Publish)(nil),             // 6: skein.mesh.v1.Publish
-	(*PublishAck)(nil),          // 7: skein.mesh.v1.PublishAck
-	(*AttachResponse)(nil),      // 8: skein.mesh.v1.AttachResponse
-	(*InterestAck)(nil),         // 9: skein.mesh.v1.InterestAck
-	(*PeerRequest)(nil),         // 10: skein.mesh.v1.PeerRequest
-	(*StoreReach)(nil),          // 11: skein.mesh.v1.StoreReach
-	(*Absence)(nil),             // 12: skein.mesh.v1.Absence
-	(*HistoryNote)(nil),         // 13: skein.mesh.v1.HistoryNote
-	(*HistoryPart)(nil),         // 14: skein.mesh.v1.HistoryPart
-	(*HistoryEntry)(nil),        // 15: skein.mesh.v1.HistoryEntry
-	(*HistoryResponse)(nil),     // 16: skein.mesh.v1.HistoryResponse
-	(*HistoryQuery)(nil),        // 17: skein.mesh.v1.HistoryQuery
-	(*ReadHistoryRequest)(nil),  // 18: skein.mesh.v1.ReadHistoryRequest
-	(*ReadHistoryResponse)(nil), // 19: skein.mesh.v1.ReadHistoryResponse
-	(*Subscriptions)(nil),       // 20: skein.mesh.v1.Subscriptions
-	(*AttachedEdges)(nil),       // 21: skein.mesh.v1.AttachedEdges
-	(*EdgeChange)(nil),          // 22: skein.mesh.v1.EdgeChange
-	(*AwaitedEdges)(nil),        // 23: skein.mesh.v1.AwaitedEdges
-	(*PeerResponse)(nil),        // 24: skein.mesh.v1.PeerResponse
-	(*EdgeCall)(nil),            // 25: skein.mesh.v1.EdgeCall
-	(*EdgeResponse)(nil),        // 26: skein.mesh.v1.EdgeResponse
-	(*Disconnect)(nil),          // 27: skein.mesh.v1.Disconnect
-	(*Disconnected)(nil),        // 28: skein.mesh.v1.Disconnected
-	(*PollRequest)(nil),         // 29: skein.mesh.v1.PollRequest
-	(*PollMessage)(nil),         // 30: skein.mesh.v1.PollMessage
-	(*PollResponse)(nil),        // 31: skein.mesh.v1.PollResponse
-	(*v1.Overrides)(nil),        // 32: skein.fleet.v1.Overrides
-	(*AbsentRouter)(nil),        // 33: skein.mesh.v1.AbsentRouter
-	(*Member)(nil),              // 34: skein.mesh.v1.Member
-	(*Broadcast)(nil),           // 35: skein.mesh.v1.Broadcast
-	(*View)(nil),                // 36: skein.mesh.v1.View
-	(*Rounds)(nil),              // 37: skein.mesh.v1.Rounds
-	(*EndedRouter)(nil),         // 38: skein.mesh.v1.EndedRouter
-	(*Inspect)(nil),             // 39: skein.mesh.v1.Inspect
-	(*SetLogLevel)(nil),         // 40: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),         // 41: skein.mesh.v1.SetSampling
-	(*Reload)(nil),              // 42: skein.mesh.v1.Reload
-	(*Inspected)(nil),           // 43: skein.mesh.v1.Inspected
-	(*v11.NodeInfo)(nil),        // 44: skein.admin.v1.NodeInfo
-	(*v11.LogLevel)(nil),        // 45: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),         // 46: skein.mesh.v1.SamplingSet
-	(*v11.ReloadResult)(nil),    // 47: skein.admin.v1.ReloadResult
-	(*Connection)(nil),          // 48: skein.mesh.v1.Connection
+	(PublishError)(0),               // 0: skein.mesh.v1.PublishError
+	(*Hello)(nil),                   // 1: skein.mesh.v1.Hello
+	(*HistoryRules)(nil),            // 2: skein.mesh.v1.HistoryRules
+	(*Position)(nil),                // 3: skein.mesh.v1.Position
+	(*AttachRequest)(nil),           // 4: skein.mesh.v1.AttachRequest
+	(*Interest)(nil),                // 5: skein.mesh.v1.Interest
+	(*Publish)(nil),                 // 6: skein.mesh.v1.Publish
+	(*PublishAck)(nil),              // 7: skein.mesh.v1.PublishAck
+	(*AttachResponse)(nil),          // 8: skein.mesh.v1.AttachResponse
+	(*InterestAck)(nil),             // 9: skein.mesh.v1.InterestAck
+	(*PeerRequest)(nil),             // 10: skein.mesh.v1.PeerRequest
+	(*StoreReach)(nil),              // 11: skein.mesh.v1.StoreReach
+	(*Absence)(nil),                 // 12: skein.mesh.v1.Absence
+	(*HistoryNote)(nil),             // 13: skein.mesh.v1.HistoryNote
+	(*HistoryPart)(nil),             // 14: skein.mesh.v1.HistoryPart
+	(*HistoryEntry)(nil),            // 15: skein.mesh.v1.HistoryEntry
+	(*HistoryResponse)(nil),         // 16: skein.mesh.v1.HistoryResponse
+	(*HistoryQuery)(nil),            // 17: skein.mesh.v1.HistoryQuery
+	(*ReadHistoryRequest)(nil),      // 18: skein.mesh.v1.ReadHistoryRequest
+	(*ReadHistoryResponse)(nil),     // 19: skein.mesh.v1.ReadHistoryResponse
+	(*Subscriptions)(nil),           // 20: skein.mesh.v1.Subscriptions
+	(*AttachedEdges)(nil),           // 21: skein.mesh.v1.AttachedEdges
+	(*EdgeChange)(nil),              // 22: skein.mesh.v1.EdgeChange
+	(*AwaitedEdges)(nil),            // 23: skein.mesh.v1.AwaitedEdges
+	(*PeerResponse)(nil),            // 24: skein.mesh.v1.PeerResponse
+	(*EdgeCall)(nil),                // 25: skein.mesh.v1.EdgeCall
+	(*EdgeResponse)(nil),            // 26: skein.mesh.v1.EdgeResponse
+	(*Disconnect)(nil),              // 27: skein.mesh.v1.Disconnect
+	(*Disconnected)(nil),            // 28: skein.mesh.v1.Disconnected
+	(*RelayDisconnectRequest)(nil),  // 29: skein.mesh.v1.RelayDisconnectRequest
+	(*RelayDisconnectResponse)(nil), // 30: skein.mesh.v1.RelayDisconnectResponse
+	(*PollRequest)(nil),             // 31: skein.mesh.v1.PollRequest
+	(*PollMessage)(nil),             // 32: skein.mesh.v1.PollMessage
+	(*PollResponse)(nil),            // 33: skein.mesh.v1.PollResponse
+	(*v1.Overrides)(nil),            // 34: skein.fleet.v1.Overrides
+	(*AbsentRouter)(nil),            // 35: skein.mesh.v1.AbsentRouter
+	(*Member)(nil),                  // 36: skein.mesh.v1.Member
+	(*Tally)(nil),                   // 37: skein.mesh.v1.Tally
+	(*Broadcast)(nil),               // 38: skein.mesh.v1.Broadcast
+	(*View)(nil),                    // 39: skein.mesh.v1.View
+	(*Rounds)(nil),                  // 40: skein.mesh.v1.Rounds
+	(*EndedRouter)(nil),             // 41: skein.mesh.v1.EndedRouter
+	(*Inspect)(nil),                 // 42: skein.mesh.v1.Inspect
+	(*SetLogLevel)(nil),             // 43: skein.mesh.v1.SetLogLevel
+	(*SetSampling)(nil),             // 44: skein.mesh.v1.SetSampling
+	(*Reload)(nil),                  // 45: skein.mesh.v1.Reload
+	(*Inspected)(nil),               // 46: skein.mesh.v1.Inspected
+	(*v11.NodeInfo)(nil),            // 47: skein.admin.v1.NodeInfo
+	(*v11.LogLevel)(nil),            // 48: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),             // 49: skein.mesh.v1.SamplingSet
+	(*v11.ReloadResult)(nil),        // 50: skein.admin.v1.ReloadResult
+	(*Connection)(nil),              // 51: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
@@ -3300,72 +3476,82 @@ var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	5,  // 3: skein.mesh.v1.AttachRequest.interest:type_name -> skein.mesh.v1.Interest
 	6,  // 4: skein.mesh.v1.AttachRequest.publishes:type_name -> skein.mesh.v1.Publish
 	26, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
-	32, // 6: skein.mesh.v1.AttachRequest.overrides:type_name -> skein.fleet.v1.Overrides
-	33, // 7: skein.mesh.v1.AttachRequest.absent:type_name -> skein.mesh.v1.AbsentRouter
-	34, // 8: skein.mesh.v1.AttachRequest.rivals:type_name -> skein.mesh.v1.Member
-	35, // 9: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
-	0,  // 10: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
-	1,  // 11: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
-	36, // 12: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
-	35, // 13: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
-	7,  // 14: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	9,  // 15: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
-	25, // 16: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
-	3,  // 17: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
-	32, // 18: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
-	37, // 19: skein.mesh.v1.AttachResponse.rounds:type_name -> skein.mesh.v1.Rounds
-	1,  // 20: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
-	20, // 21: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
-	21, // 22: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
-	6,  // 23: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
-	35, // 24: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
-	14, // 25: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
-	16, // 26: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
-	17, // 27: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
-	13, // 28: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
-	12, // 29: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
-	11, // 30: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
-	22, // 31: skein.mesh.v1.PeerRequest.edge_changes:type_name -> skein.mesh.v1.EdgeChange
-	33, // 32: skein.mesh.v1.Absence.absent:type_name -> skein.mesh.v1.AbsentRouter
-	38, // 33: skein.mesh.v1.Absence.ended:type_name -> skein.mesh.v1.EndedRouter
-	17, // 34: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
-	15, // 35: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
-	35, // 36: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
-	35, // 37: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
-	1,  // 38: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
-	23, // 39: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
-	1,  // 40: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
-	1,  // 41: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
-	7,  // 42: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	27, // 43: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
-	29, // 44: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
-	39, // 45: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
-	40, // 46: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
-	41, // 47: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	42, // 48: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
-	28, // 49: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	31, // 50: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	43, // 51: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	44, // 52: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	45, // 53: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	46, // 54: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	47, // 55: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
-	48, // 56: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	30, // 57: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	30, // 58: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	4,  // 59: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	10, // 60: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	29, // 61: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	18, // 62: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	8,  // 63: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	24, // 64: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	31, // 65: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	19, // 66: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	63, // [63:67] is the sub-list for method output_type
-	59, // [59:63] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	34, // 6: skein.mesh.v1.AttachRequest.overrides:type_name -> skein.fleet.v1.Overrides
+	35, // 7: skein.mesh.v1.AttachRequest.absent:type_name -> skein.mesh.v1.AbsentRouter
+	36, // 8: skein.mesh.v1.AttachRequest.rivals:type_name -> skein.mesh.v1.Member
+	37, // 9: skein.mesh.v1.AttachRequest.tallies:type_name -> skein.mesh.v1.Tally
+	38, // 10: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
+	0,  // 11: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
+	1,  // 12: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
+	39, // 13: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
+	38, // 14: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
+	7,  // 15: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	9,  // 16: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
+	25, // 17: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
+	3,  // 18: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
+	34, // 19: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
+	40, // 20: skein.mesh.v1.AttachResponse.rounds:type_name -> skein.mesh.v1.Rounds
+	37, // 21: skein.mesh.v1.AttachResponse.tallies:type_name -> skein.mesh.v1.Tally
+	1,  // 22: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
+	20, // 23: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
+	21, // 24: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
+	6,  // 25: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
+	38, // 26: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
+	14, // 27: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
+	16, // 28: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
+	17, // 29: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
+	13, // 30: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
+	12, // 31: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
+	11, // 32: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
+	22, // 33: skein.mesh.v1.PeerRequest.edge_changes:type_name -> skein.mesh.v1.EdgeChange
+	37, // 34: skein.mesh.v1.PeerRequest.tallies:type_name -> skein.mesh.v1.Tally
+	35, // 35: skein.mesh.v1.Absence.absent:type_name -> skein.mesh.v1.AbsentRouter
+	41, // 36: skein.mesh.v1.Absence.ended:type_name -> skein.mesh.v1.EndedRouter
+	17, // 37: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
+	15, // 38: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
+	38, // 39: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
+	38, // 40: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
+	1,  // 41: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
+	23, // 42: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
+	1,  // 43: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
+	1,  // 44: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
+	7,  // 45: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	27, // 46: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
+	31, // 47: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
+	42, // 48: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
+	43, // 49: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
+	44, // 50: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
+	45, // 51: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
+	37, // 52: skein.mesh.v1.EdgeCall.tally:type_name -> skein.mesh.v1.Tally
+	28, // 53: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	33, // 54: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	46, // 55: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	47, // 56: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	48, // 57: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	49, // 58: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	50, // 59: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
+	51, // 60: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	27, // 61: skein.mesh.v1.RelayDisconnectRequest.disconnect:type_name -> skein.mesh.v1.Disconnect
+	37, // 62: skein.mesh.v1.RelayDisconnectRequest.tally:type_name -> skein.mesh.v1.Tally
+	37, // 63: skein.mesh.v1.RelayDisconnectRequest.earlier:type_name -> skein.mesh.v1.Tally
+	28, // 64: skein.mesh.v1.RelayDisconnectResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	32, // 65: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	32, // 66: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 67: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	10, // 68: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	31, // 69: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	18, // 70: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	29, // 71: skein.mesh.v1.MeshService.RelayDisconnect:input_type -> skein.mesh.v1.RelayDisconnectRequest
+	8,  // 72: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	24, // 73: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	33, // 74: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	19, // 75: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	30, // 76: skein.mesh.v1.MeshService.RelayDisconnect:output_type -> skein.mesh.v1.RelayDisconnectResponse
+	72, // [72:77] is the sub-list for method output_type
+	67, // [67:72] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }
@@ -3376,6 +3562,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 	file_skein_mesh_v1_absence_proto_init()
 	file_skein_mesh_v1_broadcast_proto_init()
 	file_skein_mesh_v1_inspect_proto_init()
+	file_skein_mesh_v1_tally_proto_init()
 	file_skein_mesh_v1_view_proto_init()
 	file_skein_mesh_v1_mesh_proto_msgTypes[12].OneofWrappers = []any{
 		(*HistoryNote_Wanted)(nil),
@@ -3411,7 +3598,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_mesh_proto_rawDesc), len(file_skein_mesh_v1_mesh_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

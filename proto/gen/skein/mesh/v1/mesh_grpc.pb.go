@@ -19,10 +19,11 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	MeshService_Attach_FullMethodName      = "/skein.mesh.v1.MeshService/Attach"
-	MeshService_Peer_FullMethodName        = "/skein.mesh.v1.MeshService/Peer"
-	MeshService_Poll_FullMethodName        = "/skein.mesh.v1.MeshService/Poll"
-	MeshService_ReadHistory_FullMethodName = "/skein.mesh.v1.MeshService/ReadHistory"
+	MeshService_Attach_FullMethodName          = "/skein.mesh.v1.MeshService/Attach"
+	MeshService_Peer_FullMethodName            = "/skein.mesh.v1.MeshService/Peer"
+	MeshService_Poll_FullMethodName            = "/skein.mesh.v1.MeshService/Poll"
+	MeshService_ReadHistory_FullMethodName     = "/skein.mesh.v1.MeshService/ReadHistory"
+	MeshService_RelayDisconnect_FullMethodName = "/skein.mesh.v1.MeshService/RelayDisconnect"
 )
 
 // MeshServiceClient is the client API for MeshService service.
@@ -52,6 +53,10 @@ type MeshServiceClient interface {
 	// Errors: UNAVAILABLE if no owner has the history within the deadline of the call or 5
 	// seconds, and FAILED_PRECONDITION if the topic has no history.
 	ReadHistory(ctx context.Context, in *ReadHistoryRequest, opts ...grpc.CallOption) (*ReadHistoryResponse, error)
+	// RelayDisconnect passes a disconnect to an edge for a router that has no stream to this edge.
+	//
+	// Errors: UNAVAILABLE if the edge has not confirmed it.
+	RelayDisconnect(ctx context.Context, in *RelayDisconnectRequest, opts ...grpc.CallOption) (*RelayDisconnectResponse, error)
 }
 
 type meshServiceClient struct {
@@ -108,6 +113,16 @@ func (c *meshServiceClient) ReadHistory(ctx context.Context, in *ReadHistoryRequ
 	return out, nil
 }
 
+func (c *meshServiceClient) RelayDisconnect(ctx context.Context, in *RelayDisconnectRequest, opts ...grpc.CallOption) (*RelayDisconnectResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RelayDisconnectResponse)
+	err := c.cc.Invoke(ctx, MeshService_RelayDisconnect_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MeshServiceServer is the server API for MeshService service.
 // All implementations must embed UnimplementedMeshServiceServer
 // for forward compatibility.
@@ -135,6 +150,10 @@ type MeshServiceServer interface {
 	// Errors: UNAVAILABLE if no owner has the history within the deadline of the call or 5
 	// seconds, and FAILED_PRECONDITION if the topic has no history.
 	ReadHistory(context.Context, *ReadHistoryRequest) (*ReadHistoryResponse, error)
+	// RelayDisconnect passes a disconnect to an edge for a router that has no stream to this edge.
+	//
+	// Errors: UNAVAILABLE if the edge has not confirmed it.
+	RelayDisconnect(context.Context, *RelayDisconnectRequest) (*RelayDisconnectResponse, error)
 	mustEmbedUnimplementedMeshServiceServer()
 }
 
@@ -156,6 +175,9 @@ func (UnimplementedMeshServiceServer) Poll(context.Context, *PollRequest) (*Poll
 }
 func (UnimplementedMeshServiceServer) ReadHistory(context.Context, *ReadHistoryRequest) (*ReadHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadHistory not implemented")
+}
+func (UnimplementedMeshServiceServer) RelayDisconnect(context.Context, *RelayDisconnectRequest) (*RelayDisconnectResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RelayDisconnect not implemented")
 }
 func (UnimplementedMeshServiceServer) mustEmbedUnimplementedMeshServiceServer() {}
 func (UnimplementedMeshServiceServer) testEmbeddedByValue()                     {}
@@ -228,6 +250,24 @@ func _MeshService_ReadHistory_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MeshService_RelayDisconnect_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RelayDisconnectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MeshServiceServer).RelayDisconnect(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MeshService_RelayDisconnect_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MeshServiceServer).RelayDisconnect(ctx, req.(*RelayDisconnectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // MeshService_ServiceDesc is the grpc.ServiceDesc for MeshService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -242,6 +282,10 @@ var MeshService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadHistory",
 			Handler:    _MeshService_ReadHistory_Handler,
+		},
+		{
+			MethodName: "RelayDisconnect",
+			Handler:    _MeshService_RelayDisconnect_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

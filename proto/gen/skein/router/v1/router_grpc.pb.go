@@ -82,12 +82,14 @@ type RouterServiceClient interface {
 	ClearHistory(ctx context.Context, in *ClearHistoryRequest, opts ...grpc.CallOption) (*ClearHistoryResponse, error)
 	// Disconnect closes sockets: all sockets of a user, or one. Clients reconnect,
 	// unless their next connection is rejected. The call returns when every edge
-	// that is attached to the router has closed them.
+	// that is attached to a router of this site has closed them. An edge that is
+	// away closes them when it returns.
 	//
 	// Errors: INVALID_ARGUMENT with google.rpc.BadRequest details when a field is
 	// missing or malformed; NOT_FOUND when the edge of the connection is not
-	// attached to the router; UNAVAILABLE when an edge did not respond within the
-	// deadline of the call, or 5 seconds: some sockets may be closed then.
+	// attached to any router; UNAVAILABLE when the router is cut off, or when an
+	// edge did not respond within the deadline of the call, or 5 seconds: some
+	// sockets may be closed then.
 	Disconnect(ctx context.Context, in *DisconnectRequest, opts ...grpc.CallOption) (*DisconnectResponse, error)
 	// CloseChannels closes channels of a topic or a prefix with phx_close; their
 	// sockets stay open. phoenix.js does not join a closed channel again. Errors are
@@ -234,12 +236,14 @@ type RouterServiceServer interface {
 	ClearHistory(context.Context, *ClearHistoryRequest) (*ClearHistoryResponse, error)
 	// Disconnect closes sockets: all sockets of a user, or one. Clients reconnect,
 	// unless their next connection is rejected. The call returns when every edge
-	// that is attached to the router has closed them.
+	// that is attached to a router of this site has closed them. An edge that is
+	// away closes them when it returns.
 	//
 	// Errors: INVALID_ARGUMENT with google.rpc.BadRequest details when a field is
 	// missing or malformed; NOT_FOUND when the edge of the connection is not
-	// attached to the router; UNAVAILABLE when an edge did not respond within the
-	// deadline of the call, or 5 seconds: some sockets may be closed then.
+	// attached to any router; UNAVAILABLE when the router is cut off, or when an
+	// edge did not respond within the deadline of the call, or 5 seconds: some
+	// sockets may be closed then.
 	Disconnect(context.Context, *DisconnectRequest) (*DisconnectResponse, error)
 	// CloseChannels closes channels of a topic or a prefix with phx_close; their
 	// sockets stay open. phoenix.js does not join a closed channel again. Errors are

@@ -1,0 +1,73 @@
+package edge
+
+import (
+	"errors"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/services/edge/internal/drain"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+	"github.com/skein-mesh/skein/services/edge/internal/session"
+	"github.com/skein-mesh/skein/services/edge/internal/transport"
+	"github.com/skein-mesh/skein/services/edge/internal/uplink"
+)
+
+// reasonLapse is the reason in the close frame of a suspended client.
+const reasonLapse = "the edge was unreachable"
+
+// suspension is a client that waits for the close of its connection. Its channels have ended already, so this type
+// keeps what the close needs to know about them.
+type suspension struct {
+	conn    transport.Conn
+	session *session.Session
+	topics  []string
+	cost    drain.Cost
+}
+
+func (s suspension) close() {
+	s.conn.SuspendOnMove(s.topics)
+	s.session.CloseSuspended(reasonLapse)
+}
+
+// suspend is [uplink.Deps.Suspend]. The edge does not know whom the missed disconnects have named, so it stops all
+// clients that they can concern. The review then closes their connections at its pace.
+func (e *Edge) suspend(lapse uplink.Lapse) {
+	// A handshake or a join that has no user yet may rest on a decision from before such a disconnect.
+	e.disconnects.Add("", 0, reasonLapse)
+	e.directory.MissedKicks()
+
+	event := protocol.Suspend{Admitted: lapse >= uplink.MissedUnknown, Guests: lapse >= uplink.MissedGuests}
+	var waiting []suspension
+	for _, s := range e.directory.All() {
+		c, hasConnection := s.Conn().(transport.Conn)
+		if !hasConnection || !s.Open() {
+			suspended := s.Suspend(event)
+			if suspended { // an HTTP request learns that its messages were dropped
+				s.CloseSuspended(reasonLapse)
+			}
+			continue
+		}
+
+		next := suspension{conn: c, session: s, topics: s.Info().Topics, cost: e.pacer.cost(conn{c}, nil)}
+		suspended := s.Suspend(event)
+		if suspended {
+			waiting = append(waiting, next)
+		}
+	}
+
+	if len(waiting) > 0 {
+		e.deps.Telemetry.Log.Warn("the edge may have missed a disconnect, so the clients that it can concern reconnect",
+			"sockets", len(waiting), "certain", lapse != uplink.MissedUnknown)
+		e.review.closeInTurn(waiting)
+	}
+}
+
+var errAway = errors.New("waiting for a router, because this edge may have missed a disconnect")
+
+// dialUnlessAway keeps the changes of presence lists from reaching a client that is about to be suspended.
+func (e *Edge) dialUnlessAway(address string) (*grpc.ClientConn, error) {
+	if _, known := e.uplink.Lapses(); !known {
+		return nil, errAway
+	}
+	return e.deps.Dial(address)
+}
