@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/wait"
@@ -53,7 +55,8 @@ func (l *Link) Run(ctx context.Context) {
 	log := l.Log.With("stream", l.Name, "address", l.Address)
 	backoff := wait.Backoff{First: minPause, Max: maxPause, Shorter: 0.5, Longer: 0.5}
 
-	for failed := false; ctx.Err() == nil; {
+	failed, wasRefused := false, false
+	for ctx.Err() == nil {
 		attempt, cancel := context.WithCancel(ctx)
 		l.reconnect.Store(&cancel)
 		began, peer := time.Now(), ""
@@ -64,20 +67,22 @@ func (l *Link) Run(ctx context.Context) {
 			}
 		})
 
+		// A peer that starts later than this process is first unreachable, which must not hide its refusal.
+		refused := status.Code(err) == codes.Unauthenticated
 		switch {
 		case ctx.Err() != nil:
 		case errors.Is(err, ErrReplaced):
 			log.DebugContext(ctx, "connection replaced", "peer", peer)
 		case peer != "":
 			log.WarnContext(ctx, "connection broken, reconnecting", "peer", peer, "error", err)
-		case failed:
+		case failed && refused == wasRefused:
 			log.DebugContext(ctx, "connection failed again, retrying", "error", err)
 		case grpccall.Hint(err) != "":
 			log.WarnContext(ctx, "connection failed, retrying", "error", err, "hint", grpccall.Hint(err))
 		default:
 			log.WarnContext(ctx, "connection failed, retrying", "error", err)
 		}
-		failed = true
+		failed, wasRefused = true, refused
 
 		if time.Since(began) >= maxPause {
 			backoff.Failures = 0

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/pump"
 	"github.com/skein-mesh/skein/internal/testkit"
@@ -61,6 +63,23 @@ func TestLinkToAnUnreachablePeerTriesAgainTwiceASecond(t *testing.T) {
 		}
 		if n := log.Count("level="); n != 1 || log.Count("level=WARN") != 1 {
 			t.Errorf("%d lines instead of one warning:\n%s", n, log)
+		}
+	})
+}
+
+func TestLinkReportsARefusalAfterOtherFailures(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		began := time.Now()
+		_, log := linked(t, func(context.Context, pump.Accepted) error {
+			if time.Since(began) < 5*time.Second {
+				return errBroken
+			}
+			return fmt.Errorf("test: %w", status.Error(codes.Unauthenticated, "it needs the gossip key"))
+		})
+		time.Sleep(time.Minute) // virtual time
+		synctest.Wait()
+		if log.Count("level=WARN") != 2 || log.Count("it needs the gossip key") != 1 {
+			t.Errorf("want one warning for each cause, got:\n%s", log)
 		}
 	})
 }

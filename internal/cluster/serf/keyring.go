@@ -87,8 +87,8 @@ func (k keyring) do(r keyRequest) error {
 		return errors.New("gossip is not encrypted here: set gossip-key-file on every member and restart them")
 	}
 	if k.fixed {
-		return errors.New("a rotation needs TLS, because edges would miss it, and gossip that rejects strangers: " +
-			"replace the key with three rolling restarts")
+		return errors.New("without TLS, edges would miss a new key, and unless fleet-auth is required, strangers " +
+			"could send one: replace the key with three rolling restarts")
 	}
 	if k.file == "" {
 		return errors.New("the keys are in gossip-keys, so a restart would restore the old ones: use gossip-key-file")
