@@ -113,10 +113,7 @@ func (c *calls) decode(ctx context.Context, r *http.Request, req any) error {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
 
-	if claim := claimOf(ctx); claim != nil {
-		return claim.CoverLists(ctx, req, len(text))
-	}
-	return nil
+	return growClaim(ctx, func(c *grpccall.Claim) error { return c.CoverLists(ctx, req, len(text)) })
 }
 
 // withTimeout applies the header Grpc-Timeout, which the gateway interprets for the other routes.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/apikey"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -85,10 +86,9 @@ func messagesIn(ctx context.Context, r *http.Request) ([][]byte, error) {
 		return nil, err
 	}
 
-	if claim := claimOf(ctx); claim != nil {
-		if err := claim.CoverItems(ctx, count, int64(len(body))); err != nil {
-			return nil, err
-		}
+	err = growClaim(ctx, func(c *grpccall.Claim) error { return c.CoverItems(ctx, count, int64(len(body))) })
+	if err != nil {
+		return nil, err
 	}
 	return slices.AppendSeq(make([][]byte, 0, count), texts), nil
 }

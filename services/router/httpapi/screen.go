@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"net/http"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -74,23 +73,20 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	leaveLarge := func() {}
-	if size := int64(len(body)); size > largeBody {
-		if err := s.large.Acquire(r.Context(), size); err != nil {
-			s.refuse(w, since(r, began), status.FromContextError(err).Err())
-			return
-		}
-		leaveLarge = sync.OnceFunc(func() { s.large.Release(size) })
-		defer leaveLarge()
+	memory := &share{claim: claim, large: s.large}
+	defer memory.leaveLarge()
+	if err := memory.enterLarge(r.Context(), int64(len(body))); err != nil {
+		s.refuse(w, since(r, began), err)
+		return
 	}
 
 	responding := func() {
-		leaveLarge()
+		memory.leaveLarge()
 		keepForResponse(w, claim)
 	}
 	r.Body = wholeBody{bytes.NewBuffer(body)}
 	if known && r.URL.Path != publishPath { // the most frequent request has no list, and saves this copy
-		r = r.WithContext(context.WithValue(r.Context(), claimKey{}, claim))
+		r = r.WithContext(context.WithValue(r.Context(), shareKey{}, memory))
 	}
 	s.next.ServeHTTP(ignoreErrors{w, responding}, since(r, began))
 }
@@ -106,14 +102,6 @@ func keepForResponse(w http.ResponseWriter, claim *grpccall.Claim) {
 		// Only a lane has no deadlines, and it sends the response after the claim has ended.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bodyTime))
 	}
-}
-
-type claimKey struct{}
-
-// claimOf returns the memory of a request, or nil if its items need none.
-func claimOf(ctx context.Context) *grpccall.Claim {
-	claim, _ := ctx.Value(claimKey{}).(*grpccall.Claim)
-	return claim
 }
 
 // errBodyDropped is for a caller whose large body was dropped because its API key was unknown. If a reload adds the key
