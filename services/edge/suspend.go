@@ -1,10 +1,6 @@
 package edge
 
 import (
-	"errors"
-
-	"google.golang.org/grpc"
-
 	"github.com/skein-mesh/skein/services/edge/internal/drain"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/session"
@@ -62,12 +58,8 @@ func (e *Edge) suspend(lapse uplink.Lapse) {
 	}
 }
 
-var errAway = errors.New("waiting for a router, because this edge may have missed a disconnect")
-
-// dialUnlessAway keeps the changes of presence lists from reaching a client that is about to be suspended.
-func (e *Edge) dialUnlessAway(address string) (*grpc.ClientConn, error) {
-	if _, known := e.uplink.Lapses(); !known {
-		return nil, errAway
-	}
-	return e.deps.Dial(address)
+// isAway keeps the changes of presence lists from reaching a client that may be about to be suspended.
+func (e *Edge) isAway() bool {
+	_, known := e.uplink.Lapses()
+	return !known
 }

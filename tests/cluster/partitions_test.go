@@ -218,7 +218,7 @@ func (p *partitionPlan) end() {
 	p.choose(c)
 }
 
-// returnAfter lets the near side continue the topics of the far side, and lose a router just before the network returns.
+// returnAfter lets the near side continue the topics of the far side, and lose a router just before the network heals.
 func (p *partitionPlan) returnAfter(exit func(*divided, *routerNode)) {
 	time.Sleep(time.Until(p.cutAt.Add(8*time.Second + p.size.timeouts.extra()))) // virtual time: it has taken over
 	successor := pick(p.random, p.routersOn(near)...)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -107,6 +108,7 @@ func (f *fleet) presence(id string) *instance {
 
 // edge is a tracker with its channels.
 type edge struct {
+	paused  atomic.Bool
 	fleet   *fleet
 	tracker *presence.Tracker
 	stop    func() // returns when the edge has stopped
@@ -163,7 +165,7 @@ func (f *fleet) narrowEdge(id string, queueBytes int) *edge {
 	e.limits = steps.NewRecent(tel.Log)
 	var err error
 	e.tracker, err = presence.New(cfg, presence.Deps{
-		Members: f.members, Dial: f.dial, Deliver: e.deliver, Log: tel.Log, Limits: e.limits,
+		Members: f.members, Dial: f.dial, Deliver: e.deliver, Log: tel.Log, Limits: e.limits, Paused: e.paused.Load,
 		Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(e.reader)).Meter("test"),
 	})
 	if err != nil {

@@ -56,6 +56,7 @@ type Deps struct {
 	Members func() []cluster.Member                        // returns the presence instances
 	Dial    func(address string) (*grpc.ClientConn, error) // must not block
 	Deliver func(channel.Broadcast) int                    // sends to the subscribers of this edge, and returns their number
+	Paused  func() bool                                    // holds the updates for clients back, which still merge; may be nil
 	Events  namespace.BackendEvents
 	Limits  *steps.Recent // receives the lists and the ids that are too large; may be nil
 	Log     *slog.Logger
@@ -186,6 +187,10 @@ func (t *Tracker) Run(ctx context.Context) error {
 // show sends all due updates, and returns the time of the next one.
 func (t *Tracker) show() time.Time {
 	for {
+		if t.deps.Paused != nil && t.deps.Paused() {
+			return time.Time{} // the next check tries again
+		}
+
 		t.mu.Lock()
 		s, later, ok := t.core.next(time.Now())
 		t.mu.Unlock()

@@ -40,6 +40,26 @@ func TestTwoEdgesSeeEachOther(t *testing.T) {
 	})
 }
 
+func TestAPausedEdgeShowsTheChangesAfterwards(t *testing.T) {
+	inBubble(t, func(f *fleet) {
+		f.presence("p")
+		a, b := f.edge("a"), f.edge("b")
+		wait(5 * time.Second)
+		ann := a.join("room", "ann")
+		wait(time.Second)
+		ann.gets(`diff `+joined("ann"), `state `+list("ann"))
+
+		a.paused.Store(true)
+		b.join("room", "bob")
+		wait(time.Minute)
+		ann.gets()
+
+		a.paused.Store(false)
+		wait(time.Second)
+		ann.gets(`diff ` + joined("bob"))
+	})
+}
+
 func TestWithoutPresence(t *testing.T) {
 	inBubble(t, func(f *fleet) {
 		a := f.edge("a")
