@@ -103,6 +103,7 @@ type identity struct {
 	// Pointers keep the struct in its size class.
 	departures *departures
 	pauses     *pauses
+	restsSince *time.Time // when a reload made the socket rest on a token that had expired long before
 }
 
 // Hello is what the edge knows about a new connection.

@@ -47,7 +47,13 @@ func (s *step) connectTokenEnds() time.Time {
 func (s *step) mustRenew() bool { return s.restsOnToken() && s.identity.connectToken.Expired(s.Now) }
 
 // renewBy returns the time at which a socket that must renew its token closes.
-func (s *step) renewBy() time.Time { return s.connectTokenEnds().Add(s.Limits.Grace) }
+func (s *step) renewBy() time.Time {
+	from := s.connectTokenEnds()
+	if since := s.who().restsSince; since != nil && since.After(from) {
+		from = *since
+	}
+	return from.Add(s.Limits.Grace)
+}
 
 // watchSocket closes a socket whose grace time or login has ended. Otherwise it requests a tick for that time.
 func (s *step) watchSocket() {
@@ -86,8 +92,9 @@ func (s *step) readmit(replaced, t *rights.Token) error {
 		s.identity.connectToken = t
 	}
 
-	// An unsuitable token does no harm while the old one still allows the connection.
-	if !s.mustRenew() {
+	// An unsuitable token does no harm while the old one still allows the connection. One that replaces only the token
+	// of its channel leaves the socket its grace time.
+	if !s.mustRenew() || !old.Equal(replaced) {
 		return nil
 	}
 	if errors.Is(err, rights.ErrDecisionExpired) {

@@ -49,6 +49,10 @@ func TestAnExpiredTokenEndsWhatItOpened(t *testing.T) {
 			connect: handler, late: expiring(3600, ",'a':1"), want: asked,
 			reply: []string{"changed [a]", "close 1001 authorization expired"},
 		},
+		"a channel renews its own token": {
+			connect: handler, ns: private, join: expiring(3000, ",'a':1"), late: expiring(3600, ",'a':1"),
+			want: asked, later: closed,
+		},
 		"renewed with the same token": {
 			connect: token, late: expiring(60, ""), want: asked, later: closed,
 			reply: []string{`phx_reply {"response":{"reason":"token expired"},"status":"error"}`},
@@ -76,6 +80,20 @@ func TestAnExpiredTokenEndsWhatItOpened(t *testing.T) {
 			s.expect("its end", c.later...)
 		})
 	}
+}
+
+func TestAReloadThatDemandsTokensGivesTheGraceTime(t *testing.T) {
+	s := connectScripted(t, protocol.ConnectOpen, namespace.Namespace{}, expiring(60, ""))
+	s.send("t:ada", "phx_join", "")
+	s.pass(time.Hour)
+
+	s.env.Connect = protocol.ConnectToken
+	s.reload(false)
+	s.pass(grace - time.Second)
+	s.expect("the grace time", tokenRequest)
+
+	s.pass(time.Second)
+	s.expect("its end", closedByExpiry)
 }
 
 func TestTheGraceTimeAfterAnExpiry(t *testing.T) {

@@ -99,6 +99,11 @@ func (e Reload) apply(s *step) {
 		}
 		e.review(s, who.token)
 		e.review(s, who.connectToken)
+
+		// While everybody could connect, nobody asked this client for a new token.
+		if s.mustRenew() && !s.Now.Before(s.renewBy()) {
+			who.restsSince = new(s.Now)
+		}
 	}
 	if e.Occupy && !s.closed {
 		s.do(Occupy{nil, s.User()})
