@@ -11,7 +11,7 @@ var (
 	ErrShortened = errors.New("a secret is only the beginning of a previous one; write the whole secret")
 	ErrHidden    = errors.New("still has the text of a previous key, which would no longer be valid; " +
 		"put a line break between two keys, and remove other text from their lines. " +
-		"To withdraw the key, delete it or begin its line with #")
+		"To withdraw the key, delete it or begin its line with # and a space")
 )
 
 // CheckChange returns an error if a previous secret is lost by accident: a new secret is only its

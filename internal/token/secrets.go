@@ -108,6 +108,15 @@ func secretLines(text string) ([]line, error) {
 	case len(lines) > maxKeys:
 		return nil, fmt.Errorf("has more than %d secrets; remove the old ones", maxKeys)
 	}
+
+	// Otherwise a rotation, which appends a line, would turn such a key into a comment.
+	for i, l := range strings.Split(text, "\n") {
+		l = keyfile.Trim(l)
+		if len(l) >= minSecretBytes && loneSecret.MatchString(l) {
+			return nil, fmt.Errorf("line %d begins with #, but could be a secret; "+
+				"give a secret a file of its own, and put a space after the # of a comment", i+1)
+		}
+	}
 	return lines, nil
 }
 

@@ -154,6 +154,7 @@ func TestFilesWithoutSecrets(t *testing.T) {
 	for text, cause := range map[string]string{
 		"\ufeff \r\n":                             "is empty",
 		"# The secrets of the production system":  "has only comments",
+		"#" + djangoSecret + "\n" + newSecret:     "line 1 begins with #, but could be a secret",
 		"#" + oldSecret:                           "has only comments",
 		longSecret:                                "line 2 has 24 bytes",
 		"\x00\xfe" + oldSecret:                    "is not text",
