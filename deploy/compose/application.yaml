@@ -36,8 +36,9 @@ services:
   edge:
     environment:
       <<: *rules
-      SKEIN_TOKEN_SECRETS: /run/secrets/token_key
-      SKEIN_TOKEN_KEYS: /run/secrets/token_key # only for a rollback to 0.15.0, which lacks the other option
+      # Only you know what the file is. A public key that counted as a secret would let anybody sign tokens.
+      SKEIN_TOKEN_KEYS: /run/secrets/token_key
+      SKEIN_TOKEN_SECRETS: ${SKEIN_TOKEN_IS_SECRET:+/run/secrets/token_key}
     secrets: [token_key]
 
   # Compose builds the example only for the command "build chat".

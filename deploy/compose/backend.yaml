@@ -55,8 +55,9 @@ services:
   edge:
     environment:
       <<: *namespaces
-      SKEIN_TOKEN_SECRETS: /run/secrets/token_key
-      SKEIN_TOKEN_KEYS: /run/secrets/token_key # only for a rollback to 0.15.0, which lacks the other option
+      # Only you know what the file is. A public key that counted as a secret would let anybody sign tokens.
+      SKEIN_TOKEN_KEYS: /run/secrets/token_key
+      SKEIN_TOKEN_SECRETS: ${SKEIN_TOKEN_IS_SECRET:+/run/secrets/token_key}
     secrets: [token_key]
 
   chat:
@@ -71,4 +72,4 @@ secrets:
   backend_key:
     file: ${SKEIN_BACKEND_KEY:-./secrets/backend.key}
   token_key:
-    file: ${SKEIN_TOKEN_KEY:-./secrets/token.key}
+    file: ${SKEIN_TOKEN_KEY:-./secrets/token.jwk} # the secret of token.key

@@ -15,5 +15,6 @@
 //
 //   - A file that is in token_keys as well as in token_secrets, see sources of package token. 0.15.0 finds its secrets
 //     only in the former, so the files of Compose set both.
+//     Those files must then choose one of the two options.
 //   - The note DoubtfulSecret of package checks, which only such a process reports.
 package previous

@@ -52,7 +52,15 @@ func TestUpgradeOfAFolder(t *testing.T) {
 	before := m.inventory(t)
 
 	m.useCheckout(t, process.Root(), allPrograms...)
-	m.run(t, replace+" router presence edge")
+	out, err := m.attempt(t.Context(), replace)
+	for _, want := range []string{"token_secrets", "failed for: edge. No container has changed"} {
+		if err == nil || !strings.Contains(out, want) {
+			t.Fatalf("got %v and\n%s\nwant a failure with %q", err, out, want)
+		}
+	}
+	wantReplaced(t, before, m.inventory(t))
+
+	m.run(t, "echo SKEIN_TOKEN_IS_SECRET=true >>../fleet/.env; "+replace+" router presence edge")
 	wantReplaced(t, before, m.inventory(t), "router", "presence", "edge")
 	m.until(t, say)
 }

@@ -66,11 +66,12 @@ router:
 		}
 	}
 
+	application := output(t, "bash", "-c", `source .ci/lib.sh; git show "$last_release:deploy/helm/application.yaml"`)
 	return map[string][]string{
 		"defaults":   nil,
 		"every key":  everyKey,
 		"every part": {everyPart, "--set=autoscaling.enabled=true,discovery=kubernetes"},
-		"two files":  {"--values=deploy/helm/application.yaml", file},
+		"two files":  {"--values=" + yamlFile(t, application), file},
 		"without reload": {file, "--set=reload.enabled=false,tls=insecure", "--set-json=settings.api_keys=[]",
 			"--set=router.settings.fleet_auth=optional,presence.settings.fleet_auth=optional"},
 		"own file": {file, "--set=edge.settings.config=/own/skein.yaml"},
