@@ -1128,7 +1128,11 @@ var SharedTopic = class {
     if (this.mustJoin) this.join();
     for (const screen of [...screens]) {
       screen.notify();
-      if (channel.isJoined && !screen.reader.placed) screen.reader.place(cursor.position, cursor.position);
+      const { reader } = screen;
+      if (!channel.isJoined || reader.placed) continue;
+      const stored = reader.stored && channel.store?.cursor?.cursor;
+      if (stored && stored !== cursor.position) reader.started = true;
+      reader.place(cursor.position, cursor.position);
     }
     channel.outbox.announce();
   }
@@ -4680,7 +4684,8 @@ var ChannelStore = class {
     this.cursorUsed = false;
   }
   restoreCursor() {
-    const { connection, cursor, readers: [reader] } = this.owner;
+    const { connection, cursor, readers } = this.owner;
+    const reader = [...readers].find(({ stored: stored2, started }) => stored2 || started);
     const needsCursor = reader?.stored && this.cursorItems.length > 0;
     if (!this.ready) return this.keyScan.began !== null && !needsCursor;
     const stored = needsCursor && !this.cursorUsed ? this.cursor : null;

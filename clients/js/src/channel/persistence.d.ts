@@ -29,7 +29,9 @@ export interface Persistence {
   /** Reads the store again, because another tab may have added messages. */
   reload(): void;
 
-  /** Gives the stored cursor to the first reader. Returns false if the join must wait for the store. */
+  /** The cursor that was last read or written. */
+  readonly cursor: { cursor: string | null } | null;
+  /** Gives the stored cursor to a reader that wants it. Returns false if the join must wait for the store. */
   restoreCursor(): boolean;
   saveCursor(): void;
   /** Precedes the end of readers, so that their running listeners can still move the stored cursor. */

@@ -260,7 +260,12 @@ export class SharedTopic {
       screen.notify();
 
       // A screen that comes to a joined channel begins at the channel's position.
-      if (channel.isJoined && !screen.reader.placed) screen.reader.place(cursor.position, cursor.position);
+      const { reader } = screen;
+      if (!channel.isJoined || reader.placed) continue;
+
+      const stored = reader.stored && channel.store?.cursor?.cursor;
+      if (stored && stored !== cursor.position) reader.started = true; // it skips messages, which is a gap
+      reader.place(cursor.position, cursor.position);
     }
     channel.outbox.announce();
   }

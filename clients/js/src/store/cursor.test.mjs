@@ -58,6 +58,31 @@ test("by default, each start loads, and a stored cursor is neither used nor chan
   assert.deepEqual([keeper.since, keeper.loads()], ["s:1:1", 0]);
 });
 
+test("a screen with storeCursor continues at its cursor although another one has joined first", async (t) => {
+  const store = new Storage();
+  await (await visit(t, store)).app.publish(1);
+
+  const app = new App(t, { store, expectedUser: "ada" });
+  app.client.join("room:1");
+  app.client.join("room:1", { storeCursor: true }).on("m", () => {});
+  await settle();
+  app.conns.at(-1).onopen();
+  app.write(null, null, "phoenix", "skein:user", { user: "ada" });
+  assert.equal(await acceptJoin(app), "s:1:1");
+});
+
+test("a screen that cannot continue at its stored cursor learns of the gap", async (t) => {
+  const store = new Storage();
+  await (await visit(t, store)).app.publish(1);
+  const { app } = await visit(t, store, {});
+  await app.publish(1, 2);
+
+  const onGap = t.mock.fn();
+  app.client.join("room:1", { storeCursor: true, onGap }).on("m", () => {});
+  await settle();
+  assert.equal(onGap.mock.callCount(), 1);
+});
+
 test("a listener that removes itself has handled its message, but no later one", async (t) => {
   const store = new Storage();
   const { app, room, stop } = await visit(t, store);

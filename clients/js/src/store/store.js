@@ -521,12 +521,14 @@ export class ChannelStore {
   }
 
   /**
-   * restoreCursor gives the stored cursor to the first reader. It returns false if the join must wait, because the
-   * cursor has yet to be read, or the client cannot tell yet whether it is the current user's.
+   * restoreCursor gives the stored cursor to the first reader that wants it, unless an earlier one has a position.
+   * It returns false if the join must wait, because the cursor has yet to be read, or the client cannot tell yet
+   * whether it is the current user's.
    * @returns {boolean}
    */
   restoreCursor() {
-    const { connection, cursor, readers: [reader] } = this.owner;
+    const { connection, cursor, readers } = this.owner;
+    const reader = [...readers].find(({ stored, started }) => stored || started);
 
     // During a scan, the first read can take long. A join then waits for it only if it needs the cursor.
     const needsCursor = reader?.stored && this.cursorItems.length > 0;
