@@ -84,17 +84,17 @@ class Client(BaseClient):
 
     def _call(self, path: str, body: bytes | None) -> dict[str, Any]:
         attempts = Attempts(self._routers, self._patience)
-        while True:
-            pool = self._pool()
-            try:
-                with pool.places, pool.borrow() as transport:
+        pool = self._pool()
+        with pool.places, pool.borrow() as transport:  # A retry must not wait behind all later calls.
+            while True:
+                try:
                     request = self._prepare(path, body, attempts.begin(self._attempt_seconds))
                     with closing(transport.handle_request(request)) as response:
                         result = decode(response.status_code, response.read())
                     attempts.succeeded()
                     return result
-            except FAILURES as error:
-                time.sleep(attempts.failed(error))
+                except FAILURES as error:
+                    time.sleep(attempts.failed(error))
 
     def _listen(self, subscription: Subscription) -> Generator[Message | Reset, None, None]:
         attempts = Attempts(self._routers)
@@ -165,18 +165,18 @@ class AsyncClient(BaseClient):
 
     async def _call(self, path: str, body: bytes | None) -> dict[str, Any]:
         attempts = Attempts(self._routers, self._patience)
-        while True:
-            pool = self._pool()
-            try:
-                async with pool.places:
-                    request = await self._prepare(path, body, attempts.begin(self._attempt_seconds))
-                    with pool.borrow() as transport:
+        pool = self._pool()
+        async with pool.places:
+            with pool.borrow() as transport:
+                while True:
+                    try:
+                        request = await self._prepare(path, body, attempts.begin(self._attempt_seconds))
                         async with aclosing(await transport.handle_async_request(request)) as response:
                             result = decode(response.status_code, await response.aread())
-                    attempts.succeeded()
-                    return result
-            except FAILURES as error:
-                await asyncio.sleep(attempts.failed(error))
+                        attempts.succeeded()
+                        return result
+                    except FAILURES as error:
+                        await asyncio.sleep(attempts.failed(error))
 
     async def _listen(self, subscription: Subscription) -> AsyncGenerator[Message | Reset, None]:
         attempts = Attempts(self._routers)

@@ -113,8 +113,8 @@ class Attempts:
         self._began = time.monotonic()
         if not self._failures:  # The wait behind calls that have succeeded does not count.
             self._deadline = max(self._deadline, self._routers.succeeded + self._patience)
-        if self._began > self._deadline + LAST_ATTEMPT_SECONDS:
-            raise Overdue(self._routers.failure or "no response")
+            if self._began > self._deadline + LAST_ATTEMPT_SECONDS:
+                raise Overdue(self._routers.failure or "no response")
 
         # The last attempt needs time to fail with its cause.
         seconds = min(seconds, max(self._deadline - self._began, LAST_ATTEMPT_SECONDS))

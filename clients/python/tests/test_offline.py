@@ -1,5 +1,6 @@
 """Settings, signatures and the state of a subscription, which need no router."""
 
+import asyncio
 import base64
 import datetime
 import hmac
@@ -15,9 +16,10 @@ from decimal import Decimal
 from types import MappingProxyType
 from unittest import mock
 
+import httpx
 import jwt
 
-from skein_mesh import Client, Message, Reset, SkeinError, sign_token, verify
+from skein_mesh import AsyncClient, Client, Message, Reset, SkeinError, sign_token, verify
 from skein_mesh._base import encode_call
 from skein_mesh._environment import settings
 from skein_mesh._routers import Attempts, Routers, parse_urls
@@ -89,6 +91,26 @@ class Failover(unittest.TestCase):
             with self.assertRaisesRegex(SkeinError, "behind others: .*no route") as caught:
                 third.failed(overdue.exception)
             self.assertTrue(caught.exception.temporary)
+
+    def test_a_retry_does_not_wait_behind_later_calls(self) -> None:
+        received = []
+
+        async def respond(request: httpx.Request) -> httpx.Response:
+            received.append(json.loads(request.content)["user"])
+            await asyncio.sleep(0)
+            return httpx.Response(503 if len(received) == 1 else 200, json={})
+
+        async def call_all() -> None:
+            async with AsyncClient("http://127.0.0.1") as client:
+                await asyncio.gather(*(client.call("/v1/disconnect", {"user": user}) for user in "abc"))
+
+        with (
+            mock.patch("httpx.AsyncHTTPTransport", lambda **_: httpx.MockTransport(respond)),
+            mock.patch("skein_mesh._pool.MAX_OPEN_CALLS", 1),
+            self.assertLogs("skein_mesh"),
+        ):
+            asyncio.run(call_all())
+        self.assertEqual(received, ["a", "a", "b", "c"])
 
 
 class Encoding(unittest.TestCase):
