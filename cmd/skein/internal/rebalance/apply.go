@@ -1,6 +1,7 @@
 package rebalance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,7 +86,7 @@ func (w *planWatch) update(ctx context.Context, c command.Fleet) (output.Update,
 	progress := output.Update{Line: view.line(), View: view}
 	underWay := s.GetCurrent() != nil || s.GetPhase() != fleetv1.Phase_PHASE_BALANCED
 	if underWay {
-		w.number = max(s.GetCurrent().GetNumber(), w.number)
+		w.number = cmp.Or(s.GetCurrent().GetNumber(), w.number) // a new planner numbers its plans anew
 		w.withoutPlan = 0
 		progress.Failure = w.still.check(fleet, fleet.edges)
 		progress.Done = progress.Failure != nil
@@ -106,5 +107,8 @@ func (w *planWatch) update(ctx context.Context, c command.Fleet) (output.Update,
 		}
 	}
 	progress.Done = ended || w.withoutPlan >= confirmations
+	if progress.Done && !ended && w.number > 0 {
+		progress.Failure = errors.New("presence has no result of the plan; check it with: skein rebalance status")
+	}
 	return progress, nil
 }
