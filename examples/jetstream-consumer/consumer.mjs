@@ -57,11 +57,23 @@ function toLine(message) {
   try {
     const { topic, idempotency_key } = message.json();
     const fits = Buffer.byteLength(text) < maxMessageBytes;
-    if (topic && fits) return idempotency_key === undefined ? `{${key}, ${text.slice(1)}` : text;
+    if (topic && fits && idempotency_key) return text;
+    if (topic && fits && idempotency_key === undefined) return `{${key}, ${text.slice(1)}`;
+    if (topic && fits) return `{${key}, ${withoutEmptyKey(text).slice(1)}`;
   } catch {
     // It is not a JSON object.
   }
   return `{${key}}`; // Skein refuses this line, so that both logs name the message.
+}
+
+/**
+ * withoutEmptyKey removes the key "" or null, as a producer writes it for an unset field. Numbers keep their digits.
+ * @param {string} text
+ */
+function withoutEmptyKey(text) {
+  // @ts-expect-error -- The types of ES2023 lack the source text of JSON.
+  const fields = JSON.parse(text, (_, value, { source }) => (typeof value === "number" ? JSON.rawJSON(source) : value));
+  return JSON.stringify({ ...fields, idempotency_key: undefined });
 }
 
 /**
