@@ -91,6 +91,7 @@ func TestOrderedBodies(t *testing.T) {
 func TestOrderedFailsAsAWholeUnlessLineBreaksSeparateTheMessages(t *testing.T) {
 	a := lineOf("a")
 	for name, body := range map[string]string{
+		"a valid line inside": `{"payload":{"x":NaN,"log":[` + "\n" + a + "\n]}}",
 		"no line breaks":      a + a + a,
 		"carriage returns":    a + "\r" + a + "\r",
 		"commas":              a + ", " + a,

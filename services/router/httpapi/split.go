@@ -56,7 +56,8 @@ func checkLine(text []byte, index int) error {
 	const advice = `each message needs its own line, which ends with \n`
 
 	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
-	if string(text) == "{" {
+	isBrokenBlock := bytes.Contains(text, []byte("\n")) && !phx.WellFormed(text)
+	if string(text) == "{" || isBrokenBlock {
 		return fmt.Errorf("message %d has several lines, and is not valid JSON; %s", index, advice)
 	}
 	if !bytes.HasPrefix(text, []byte("{")) {
@@ -114,8 +115,8 @@ func elementTexts(list []byte) iter.Seq[[]byte] {
 	}
 }
 
-// lineTexts returns the messages of NDJSON. A message can have several lines if it is valid JSON, as jq prints it.
-// Nothing shows where an invalid one ends, so each of its lines counts as a message.
+// lineTexts returns the messages of NDJSON. A message can have several lines, as jq prints it. If its brackets never
+// close, nothing shows where it ends, so each of its lines counts as a message.
 func lineTexts(body []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := body; len(rest) > 0; {
@@ -123,7 +124,7 @@ func lineTexts(body []byte) iter.Seq[[]byte] {
 			rest = rest[len(span):]
 
 			span = trim(span)
-			if bytes.Contains(span, []byte("\n")) && phx.WellFormed(span) {
+			if bytes.Contains(span, []byte("\n")) && bracketed(span) == len(span) {
 				if !yield(span) {
 					return
 				}
