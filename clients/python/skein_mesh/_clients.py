@@ -85,16 +85,18 @@ class Client(BaseClient):
     def _call(self, path: str, body: bytes | None) -> dict[str, Any]:
         attempts = Attempts(self._routers, self._patience)
         pool = self._pool()
-        with pool.places, pool.borrow() as transport:  # A retry must not wait behind all later calls.
-            while True:
-                try:
+        places = pool.first_attempts
+        while True:
+            try:
+                with places, pool.borrow() as transport:
                     request = self._prepare(path, body, attempts.begin(self._attempt_seconds))
                     with closing(transport.handle_request(request)) as response:
                         result = decode(response.status_code, response.read())
                     attempts.succeeded()
                     return result
-                except FAILURES as error:
-                    time.sleep(attempts.failed(error))
+            except FAILURES as error:
+                places = pool.retries
+                time.sleep(attempts.failed(error))
 
     def _listen(self, subscription: Subscription) -> Generator[Message | Reset, None, None]:
         attempts = Attempts(self._routers)
@@ -166,17 +168,19 @@ class AsyncClient(BaseClient):
     async def _call(self, path: str, body: bytes | None) -> dict[str, Any]:
         attempts = Attempts(self._routers, self._patience)
         pool = self._pool()
-        async with pool.places:
-            with pool.borrow() as transport:
-                while True:
-                    try:
-                        request = await self._prepare(path, body, attempts.begin(self._attempt_seconds))
+        places = pool.first_attempts
+        while True:
+            try:
+                async with places:
+                    request = await self._prepare(path, body, attempts.begin(self._attempt_seconds))
+                    with pool.borrow() as transport:
                         async with aclosing(await transport.handle_async_request(request)) as response:
                             result = decode(response.status_code, await response.aread())
-                        attempts.succeeded()
-                        return result
-                    except FAILURES as error:
-                        await asyncio.sleep(attempts.failed(error))
+                    attempts.succeeded()
+                    return result
+            except FAILURES as error:
+                places = pool.retries
+                await asyncio.sleep(attempts.failed(error))
 
     async def _listen(self, subscription: Subscription) -> AsyncGenerator[Message | Reset, None]:
         attempts = Attempts(self._routers)

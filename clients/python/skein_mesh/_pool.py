@@ -14,7 +14,10 @@ class Pool(Generic[Transport, Semaphore]):
     """Each open call has a transport to itself, because httpx visits all connections of one for each request."""
 
     def __init__(self, create: Callable[[], Transport], semaphore: Callable[[int], Semaphore]) -> None:
-        self.places = semaphore(MAX_OPEN_CALLS)
+        # With one queue, a retry would wait behind all later calls, or failing calls would hold up healthy ones.
+        self.first_attempts = semaphore(MAX_OPEN_CALLS)
+        self.retries = semaphore(MAX_OPEN_CALLS)
+
         self.subscriptions = create()
         self.transports = [self.subscriptions]
         self._create = create
@@ -22,7 +25,7 @@ class Pool(Generic[Transport, Semaphore]):
 
     @contextmanager
     def borrow(self) -> Iterator[Transport]:
-        """The caller holds one of the places."""
+        """The caller holds a place of one of the semaphores."""
         try:
             transport = self._idle.pop()
         except IndexError:

@@ -13,6 +13,7 @@ from ._errors import SkeinError
 
 MIN_KEY_BYTES = 32
 MIN_SECRET_BYTES = 24
+OPENSSL_LINE_BYTES = 64
 MAX_CLOCK_DIFFERENCE = 300  # seconds
 
 
@@ -44,6 +45,11 @@ def _token_secret(key: str | bytes) -> bytes:
     secrets = [line.encode() for line in _secrets.read(key)]
     if secrets and secrets[0].startswith((b"-----BEGIN", b'{"')):
         raise ValueError("key is PEM or JSON; pass a shared secret, or sign with a library such as PyJWT")
+
+    is_wrapped = len(secrets) > 1 and len(secrets[0]) == OPENSSL_LINE_BYTES and len(secrets[-1]) < MIN_KEY_BYTES
+    if is_wrapped:  # Edges have such a secret as a JWK.
+        return b"\n".join(secrets)
+
     if not secrets or len(secrets[-1]) < MIN_KEY_BYTES:
         raise ValueError(f"key has fewer than {MIN_KEY_BYTES} bytes; pass the text of the file from `skein keys token`")
     return secrets[-1]

@@ -92,12 +92,15 @@ class Failover(unittest.TestCase):
                 third.failed(overdue.exception)
             self.assertTrue(caught.exception.temporary)
 
-    def test_a_retry_does_not_wait_behind_later_calls(self) -> None:
-        received = []
+    def test_retries_and_later_calls_do_not_wait_for_each_other(self) -> None:
+        received, retried = [], asyncio.Event()
 
         async def respond(request: httpx.Request) -> httpx.Response:
             received.append(json.loads(request.content)["user"])
-            await asyncio.sleep(0)
+            if received.count("a") == 2:
+                retried.set()
+            if received[-1] == "b":
+                await asyncio.wait_for(retried.wait(), 180)
             return httpx.Response(503 if len(received) == 1 else 200, json={})
 
         async def call_all() -> None:
@@ -110,7 +113,7 @@ class Failover(unittest.TestCase):
             self.assertLogs("skein_mesh"),
         ):
             asyncio.run(call_all())
-        self.assertEqual(received, ["a", "a", "b", "c"])
+        self.assertEqual(received, ["a", "b", "a", "c"])
 
 
 class Encoding(unittest.TestCase):
@@ -156,6 +159,10 @@ class SecretFiles(unittest.TestCase):
         for key in "#k(2=" + "x" * 45, "django-insecure-a#b$c" + "x" * 45:
             self.assertEqual(jwt.decode(sign_token(f"{key}\n", "ada"), key, ["HS256"])["sub"], "ada")
 
+    def test_a_secret_that_openssl_has_wrapped_signs_whole(self) -> None:
+        key = "k" * 64 + "\n" + "k" * 22 + "=="
+        self.assertEqual(jwt.decode(sign_token(f"{key}\n", "ada"), key, ["HS256"])["sub"], "ada")
+
     def test_the_newest_api_key_is_sent(self) -> None:
         for content in saved_forms("o" * 43, "n" * 43):
             with self.subTest(content):
@@ -164,7 +171,7 @@ class SecretFiles(unittest.TestCase):
     def test_what_cannot_sign_is_refused(self) -> None:
         for content, want in [
             ("# only a comment, which is long enough", "fewer than 32"),
-            ("k" * 64 + "\nshort", "fewer than 32"),
+            ("k" * 43 + "\nshort", "fewer than 32"),
             ("-----BEGIN PRIVATE KEY-----\n" + "k" * 64, "PEM or JSON"),
             (b"\xff" * 32, "not text"),
         ]:
