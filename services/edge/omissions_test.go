@@ -51,7 +51,7 @@ func TestWhatOpensAccessMustBeStated(t *testing.T) {
 		others []string
 		want   []string // the beginning of each problem
 	}{
-		"no namespaces":         {want: []string{"namespaces: the list is missing"}},
+		"no namespaces":         {file: "sse: true", want: []string{"namespaces: the list is missing"}},
 		"an empty list":         {file: none},
 		"a list in a variable":  {others: []string{"SKEIN_NAMESPACES=[]"}},
 		"a blank flag":          {file: none, others: []string{"--namespaces="}},

@@ -102,7 +102,7 @@ func TestAPIKeyAsPrinted(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg := router.Default()
-	if err := conf.Load(&cfg, conf.Source{Name: "test", Args: []string{"--config", path}, Getenv: func(string) string { return "" }}); err != nil {
+	if err := conf.Load(&cfg, conf.Source{Name: "test", Args: []string{"--config", path, "--fleet-auth=none"}, Getenv: func(string) string { return "" }}); err != nil {
 		t.Fatal(err)
 	}
 	key := ""

@@ -51,7 +51,7 @@ func TestAnExpiredTokenEndsWhatItOpened(t *testing.T) {
 		},
 		"a channel renews its own token": {
 			connect: handler, ns: private, join: expiring(3000, ",'a':1"), late: expiring(3600, ",'a':1"),
-			want: asked, later: closed,
+			want: asked, reply: []string{`skein:token_expired {"grace_ms":1000}`}, later: closed,
 		},
 		"renewed with the same token": {
 			connect: token, late: expiring(60, ""), want: asked, later: closed,

@@ -34,7 +34,7 @@ func TestHeadline(t *testing.T) {
 	late := found(fleetv1.Level_LEVEL_TROUBLE, "edge-slow", "e2", "edge e2 delivers messages 1.9 s late: 1 % of them need at least this time")
 	gone := found(fleetv1.Level_LEVEL_TROUBLE, "vanished-router", "r3", "router r3 at 10.0.3.7:5000 stopped responding at 03:07:12 UTC (reported by p1)")
 	full := found(fleetv1.Level_LEVEL_TROUBLE, "edge-full", "e1", "edge e1 is full: it has 1875 connections and rejects new clients")
-	option := found(fleetv1.Level_LEVEL_NOTICE, "example-key", "token-keys", "token-keys: clients need no token")
+	option := found(fleetv1.Level_LEVEL_NOTICE, "option-warning", "token-keys", "token-keys: clients need no token")
 	for name, c := range map[string]struct {
 		change func(*fleetv1.Overview)
 		events []*fleetv1.Event
@@ -116,7 +116,7 @@ func TestHeadline(t *testing.T) {
 			func(o *fleetv1.Overview) { o.Problems = []*fleetv1.Problem{option, option} }, nil,
 			&fleetv1.Headline{
 				Level: fleetv1.Level_LEVEL_NOTICE, Title: "The settings of token-keys need attention",
-				Detail: "Meaning of example-key. 1 other problem is listed below.",
+				Detail: "Meaning of option-warning. 1 other problem is listed below.",
 			},
 		},
 		"a notice during a drain": {

@@ -69,7 +69,8 @@ func joiningBench(t *testing.T) (*bench, *ownership.Status) {
 func TestJoiningRouterCarriesOnAnAbsence(t *testing.T) {
 	b, status := joiningBench(t)
 	in, _ := b.connect("peer", b)
-	absence := &meshv1.Absence{Routers: []string{"x"}, Fleet: 3, Age: durationpb.New(time.Minute)}
+	absent := &meshv1.AbsentRouter{Id: "x", Incarnation: 1, Serving: true, Fleet: 3, Age: durationpb.New(time.Minute)}
+	absence := &meshv1.Absence{Absent: []*meshv1.AbsentRouter{absent}}
 	b.HandlePeerState(in, &meshv1.PeerRequest{Absence: absence})
 	if got := status.Absence().Routers; !slices.Equal(got, []string{"x"}) {
 		t.Errorf("it awaits %q, want x", got)

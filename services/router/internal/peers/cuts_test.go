@@ -45,7 +45,7 @@ func TestCutPrecedesTheDeliveriesOfItsMessage(t *testing.T) {
 
 func TestEachReportAloneReachesTheExchangeOfThePeer(t *testing.T) {
 	for _, m := range []*meshv1.PeerRequest{
-		{Cuts: []uint64{7}}, {Absence: &meshv1.Absence{Fleet: 3}}, {StoreReach: &meshv1.StoreReach{Percent: 50}},
+		{Cuts: []uint64{7}}, {Absence: &meshv1.Absence{}}, {StoreReach: &meshv1.StoreReach{Percent: 50}},
 		{Histories: []*meshv1.HistoryPart{{}}}, {NoHistories: 1},
 	} {
 		if got := packRequest([]outItem{{control: m}}); !proto.Equal(got, m) || !hasState(got) {
