@@ -54,7 +54,7 @@ func (a *Absence) followOwnReturn(now time.Time) (outdated bool) {
 	// An isolation outlasts its cause by GatherTime, so the first read after it needs no further wait.
 	if !o.isolatedSince.IsZero() {
 		*o = ownReturn{}
-		return len(a.causingRounds()) > 0
+		return len(a.unreachable()) > 0
 	}
 
 	if o.gatheredAt.IsZero() || now.Before(o.gatheredAt) {
@@ -62,7 +62,13 @@ func (a *Absence) followOwnReturn(now time.Time) (outdated bool) {
 	}
 	o.gatheredAt = time.Time{}
 	lostInThatPartition := func(r *absentee) bool { return o.missedSince.Sub(r.lostAt) < Lately }
-	return slices.ContainsFunc(a.causingRounds(), lostInThatPartition)
+	return slices.ContainsFunc(a.unreachable(), lostInThatPartition)
+}
+
+// unreachable returns the absent routers that cannot report the topics that they have continued. A record outlasts the
+// return of its router for as long as an edge may still hear it in another view.
+func (a *Absence) unreachable() []*absentee {
+	return slices.DeleteFunc(a.causingRounds(), func(r *absentee) bool { return a.connected(r.Member) })
 }
 
 func (a *Absence) cutOff() bool { return a.owners.Isolated && !a.owners.Tolerated }
@@ -72,5 +78,5 @@ func (a *Absence) cutOff() bool { return a.owners.Isolated && !a.owners.Tolerate
 func (a *Absence) Superseded(now time.Time) bool {
 	since := a.own.isolatedSince
 	othersMayHaveBegun := !since.IsZero() && now.Sub(since) >= YieldTime
-	return othersMayHaveBegun && len(a.causingRounds()) > 0
+	return othersMayHaveBegun && len(a.unreachable()) > 0
 }
