@@ -4696,7 +4696,7 @@ var ChannelStore = class {
       return false;
     }
     this.cursorUsed = true;
-    if (!stored || !cursor || verdict !== "same") return true;
+    if (!reader || !stored || !cursor || verdict !== "same") return true;
     this.owner.login = connection.identity.current;
     if (cursor.connections.length === 0) cursor.connections = stored.connections;
     if (!reader.started) {

@@ -544,7 +544,7 @@ export class ChannelStore {
     }
 
     this.cursorUsed = true;
-    if (!stored || !cursor || verdict !== "same") return true;
+    if (!reader || !stored || !cursor || verdict !== "same") return true;
 
     this.owner.login = connection.identity.current;
 
