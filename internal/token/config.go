@@ -71,7 +71,7 @@ func (c Config) Enabled() bool { return len(c.Keys) > 0 || len(c.Secrets) > 0 ||
 // The options that name files.
 const (
 	keysOption    = "token-keys"
-	secretsOption = "token-secrets" //nolint:gosec // the name of an option
+	secretsOption = "token-secrets" //nolint:gosec,nolintlint // the name of an option
 )
 
 // source is a key file. Its option says what it contains.

@@ -19,7 +19,7 @@ func CheckSecrets(ctx context.Context, cfg Config) error {
 	}
 
 	if !cfg.TLS.Enabled() {
-		_, unreadable := cfg.Options.Read()
+		_, unreadable := cfg.Read()
 		err = errors.Join(err, unreadable)
 	}
 	return errors.Join(err, handleraddr.Check(cfg.Settings))

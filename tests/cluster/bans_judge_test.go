@@ -56,7 +56,7 @@ func (c *fleet) connectAs(e *edgeNode, user string) *client {
 	}
 	fmt.Fprint(raw, request)
 	read := bufio.NewReader(raw)
-	resp, err := http.ReadResponse(read, nil) //nolint:bodyclose // the socket continues
+	resp, err := http.ReadResponse(read, nil)
 	if err != nil || resp.StatusCode != http.StatusSwitchingProtocols {
 		raw.Close()
 		return nil

@@ -131,7 +131,7 @@ func (s *banScene) checkOpen(bystander, guest bool) {
 func TestBanHoldsWhileItsEdgeIsAway(t *testing.T) {
 	for _, c := range []struct {
 		kind    banKind
-		seconds time.Duration
+		seconds int
 		leftOut bool // the call succeeds before the edge is back
 	}{
 		{disconnectUser, 2, false}, {disconnectUser, 5, false}, {disconnectUser, 15, true}, {disconnectUser, 60, true},
@@ -139,7 +139,7 @@ func TestBanHoldsWhileItsEdgeIsAway(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s, %d s", c.kind, c.seconds), func(t *testing.T) {
 			runBan(t, 2, c.kind, func(t *testing.T, s *banScene) {
-				length := c.seconds * time.Second
+				length := time.Duration(c.seconds) * time.Second
 				back := time.Now().Add(length)
 				time.AfterFunc(length, s.cutOff(s.routers...))
 				time.Sleep(length / 2) // virtual time

@@ -26,7 +26,7 @@ func (r rolloutRun) proceed(ctx context.Context, wanted *fleetv1.Rollout) error 
 		if state.GetCanary() && state.GetStage() == fleetv1.RolloutStage_ROLLOUT_STAGE_RUNNING {
 			return output.Update{Line: state.GetSummary()}
 		}
-		return output.Update{Done: true, Failure: checkContinue(state, s.status.GetOverrides(), wanted)}
+		return output.Update{Done: true, Failure: checkContinue(state, wanted)}
 	})
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (r rolloutRun) proceed(ctx context.Context, wanted *fleetv1.Rollout) error 
 }
 
 // checkContinue returns an error unless the wanted rollout is in effect, and nothing speaks against its target.
-func checkContinue(state *fleetv1.RolloutState, o *fleetv1.Overrides, wanted *fleetv1.Rollout) error {
+func checkContinue(state *fleetv1.RolloutState, wanted *fleetv1.Rollout) error {
 	const unchanged = "; nothing has changed, so keep the edges of "
 	sameGroups := state.GetFrom() == wanted.GetFrom() && state.GetTo() == wanted.GetTo()
 	lacksVerdict := state.GetCanary() && state.GetStage() != fleetv1.RolloutStage_ROLLOUT_STAGE_PASSED
