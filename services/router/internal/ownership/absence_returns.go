@@ -61,8 +61,13 @@ func (a *Absence) followOwnReturn(now time.Time) (outdated bool) {
 		return false
 	}
 	o.gatheredAt = time.Time{}
-	lostInThatPartition := func(r *absentee) bool { return o.missedSince.Sub(r.lostAt) < Lately }
-	return slices.ContainsFunc(a.unreachable(), lostInThatPartition)
+	return a.missesOneOfThatPartition()
+}
+
+// missesOneOfThatPartition reports whether a router is unreachable that the reported absence had hidden from this one.
+func (a *Absence) missesOneOfThatPartition() bool {
+	lostThen := func(r *absentee) bool { return a.own.missedSince.Sub(r.lostAt) < Lately }
+	return slices.ContainsFunc(a.unreachable(), lostThen)
 }
 
 // unreachable returns the absent routers that cannot report the topics that they have continued. A record outlasts the
@@ -73,9 +78,14 @@ func (a *Absence) unreachable() []*absentee {
 
 func (a *Absence) cutOff() bool { return a.owners.Isolated && !a.owners.Tolerated }
 
-// Superseded reports whether this router is still cut off, and an absent router may have continued its histories.
-// A history that moves now would escape the doubt at the end of the isolation.
+// Superseded reports whether this router is still cut off or still waits for the others after its return, and an absent
+// router may have continued its histories. A history that moves now would escape the doubt at the end of that time.
 func (a *Absence) Superseded(now time.Time) bool {
+	isGathering := !a.own.gatheredAt.IsZero()
+	if isGathering && a.missesOneOfThatPartition() {
+		return true
+	}
+
 	since := a.own.isolatedSince
 	othersMayHaveBegun := !since.IsZero() && now.Sub(since) >= YieldTime
 	return othersMayHaveBegun && len(a.unreachable()) > 0
