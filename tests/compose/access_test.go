@@ -46,7 +46,8 @@ func TestUpgradeOfAFolder(t *testing.T) {
 	const replace = inFolder + "../skein/deploy/compose/replace --build"
 
 	m.useCheckout(t, strings.TrimSpace(string(released)), allPrograms...)
-	m.run(t, "deploy/compose/init ../fleet; "+inFolder+`docker compose build keys router presence edge chat
+	m.run(t, "deploy/compose/init ../fleet; "+inFolder+`sed -i /^SKEIN_CONNECT/s/token/open/ .env
+		docker compose build keys router presence edge chat
 		docker compose up -d --no-build`)
 	m.until(t, say)
 	before := m.inventory(t)

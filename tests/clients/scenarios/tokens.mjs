@@ -41,7 +41,7 @@ const authors = (reader) => reader.all("message").filter(({ payload }) => payloa
 export default {
   async "an expired token is renewed on the open connection"(scene) {
     const room = scene.topic("room");
-    const [app, expired] = await expiring(scene, [room]);
+    const [app, expired] = await expiring(scene, [room], { mount: "/open" }); // 1 s of grace needs a fast machine
     const connections = app.network.handshakes.length;
     await expired();
     app.send(room, "a");
