@@ -3,6 +3,7 @@ package topiclog
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
@@ -97,6 +98,15 @@ func (o *outgoing) freeWindow(l *movingLog) {
 func (o *outgoing) drop(topic string) {
 	if l := o.get(topic); l != nil {
 		o.remove(l)
+		o.lost++
+	}
+}
+
+// empty replaces the log of a topic by one with a new epoch, and counts it as lost. The topic must still reach its
+// owner, because that ends a log which has come there from the other side of a partition.
+func (o *outgoing) empty(topic string, limits namespace.History) {
+	if l := o.get(topic); l != nil {
+		l.Log = history.NewLog(limits, o.config.Now())
 		o.lost++
 	}
 }

@@ -28,7 +28,8 @@ import (
 // served on another side, and may have taken logs over there. It counts as absent since the start.
 //
 // A router that comes and goes during an absence takes its own list with it, and the absent router does not miss it.
-// So this router then lists all groups.
+// So this router then lists all groups. One that comes and stays can receive an outdated log before its sender has
+// the list, so it gets the list too.
 //
 // appended needs the lock of its group, and the other methods need exclusive access.
 type split struct {
@@ -203,6 +204,27 @@ func (s *split) send(id string, a *absence) {
 	a.link = link
 }
 
+// tellNewcomers sends the list of a returned router, once, to those that have joined during its absence.
+func (s *split) tellNewcomers(a *absence) {
+	knows := a.knows
+	if knows == nil {
+		return
+	}
+	a.knows = nil
+
+	for _, m := range s.config.Owners.Ring.Members() {
+		if m.ID == s.config.Owners.Self || slices.Contains(knows, m) {
+			continue
+		}
+
+		list := &absence{}
+		for group, topics := range &a.topics {
+			list.topics[group] = maps.Clone(topics)
+		}
+		s.send(m.ID, list)
+	}
+}
+
 func missedNote(group int, topic string) *meshv1.HistoryNote {
 	if topic == wholeGroup {
 		number := uint32(group) //nolint:gosec // below 256
@@ -221,7 +243,11 @@ func (s *split) tick(now time.Time) {
 		case restarted(m):
 			delete(s.absences, m)
 		case s.returned(m, a):
-			if old || s.in.source(m.ID).responded == s.in.round {
+			confirmed := s.in.source(m.ID).responded == s.in.round
+			if confirmed || s.in.converged { // its logs have reached their owners
+				s.tellNewcomers(a)
+			}
+			if old || confirmed {
 				delete(s.absences, m)
 			}
 		case old:

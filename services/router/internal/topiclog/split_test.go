@@ -66,6 +66,76 @@ func TestLogThatOvertakesTheListEnds(t *testing.T) {
 	equal(t, "the cursor of the quiet topic", other.after("quiet", quiet), "")
 }
 
+// Routers 0 and 1 have both written a topic. Router 2 joins as their partition heals, and gets the log of router 0
+// before that one has the list of router 1.
+func TestLogThatMovesToANewRouterBeforeTheListEnds(t *testing.T) {
+	merged := ring.New(ring.Member{ID: "0"}, ring.Member{ID: "1"}, ring.Member{ID: "2"})
+	var moving []string
+	for i := 0; len(moving) < 2; i++ {
+		if topic := "room:" + strconv.Itoa(i); merged.Owner(topic) == "2" {
+			moving = append(moving, topic)
+		}
+	}
+	busy, quiet := moving[0], moving[1]
+
+	for name, test := range map[string]struct {
+		before  func(near, far *router)
+		hasList bool // the list reaches router 0 in the end
+	}{
+		"the list ends the far log": {hasList: true},
+		"the near router exits":     {},
+		"a list of groups ends the far log, and the near router exits": {
+			before: func(near, _ *router) { near.fillListOf(ring.Group(busy)) },
+		},
+		"the far log is gone": {
+			before:  func(_, far *router) { far.Interrupt(ring.Group(busy)) },
+			hasList: true,
+		},
+		"it is gone, and the list has its group": {
+			before: func(_, far *router) {
+				far.fillListOf(ring.Group(busy))
+				far.publish(busy, "missed too", 1)
+				far.Interrupt(ring.Group(busy))
+			},
+			hasList: true,
+		},
+	} {
+		f := newFleet(Config{Limits: all}, Config{Limits: all}, Config{Limits: all})
+		near, far, added := f.routers[0], f.routers[1], f.routers[2]
+		quietCursor := near.publish(quiet, "first", 1)
+
+		near.adopt(f.now, "0", "1")
+		near.config.Peers.SetLink("1", nil, f.now)
+		near.adopt(f.now, "0")
+		far.config.Peers.SetLink("0", nil, f.now)
+		far.config.Peers.SetLink("2", nil, f.now)
+		far.adopt(f.now, "1")
+		f.run(2 * WaitTime)
+
+		far.publish(busy, "missed", 1)
+		if test.before != nil {
+			test.before(near, far)
+		}
+		busyCursor := near.publish(busy, "near", 1)
+
+		for _, r := range f.routers {
+			r.adopt(f.now, "0", "1", "2")
+			r.config.Owners.Converge(f.now)
+		}
+		f.run(5 * tick)
+		f.reconnect(0, 1)
+		f.run(5 * tick)
+		f.reconnect(1, 2)
+		if test.hasList {
+			f.reconnect(1, 0)
+		}
+		f.run(2 * WaitTime)
+
+		equal(t, name+": the cursor of the busy topic", added.after(busy, busyCursor), "lost")
+		equal(t, name+": the cursor of the quiet topic", added.after(quiet, quietCursor), "")
+	}
+}
+
 func TestSupersededLogIsRenewedBeforeItMoves(t *testing.T) {
 	for superseded, want := range map[bool]string{true: "lost", false: ""} {
 		f := newFleet(Config{Limits: all}, Config{Limits: all})
