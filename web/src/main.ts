@@ -21,7 +21,6 @@ const probeEvery = 10; // milliseconds
 class Page {
   private person = me();
   private room: Room | null = null;
-  private people: Person[] = [this.person];
   private readonly own = new Map<string, Message>();
   private readonly edges = new Set<string>(); // of the users that this tab has seen
   private origin: Origin | null = null;
@@ -35,7 +34,7 @@ class Page {
   private readonly messages = new Messages(must("#messages"), must("#typing"), () => this.person, {
     react: (message, emoji) => this.room?.react(message, emoji),
     retry: (message) => {
-      if (this.room?.closed) this.joinAgain();
+      if (this.room?.closed) this.enter();
       this.room?.resend(message);
     },
   });
@@ -50,7 +49,7 @@ class Page {
       must<HTMLElement>("#dashboard").hidden = !origin.dashboard;
       this.showEdge(this.person.edge);
     },
-    topicsChanged: () => this.enterAgain(),
+    topicsChanged: () => this.enter({ resumes: false }), // a position in another topic means nothing
   });
 
   start(): void {
@@ -58,65 +57,48 @@ class Page {
     this.showPerson();
     this.enter();
     this.connection.start();
-    addEventListener("hashchange", () => this.enter());
+    addEventListener("hashchange", () => roomOf(location.hash) !== this.room?.name && this.enter());
   }
 
-  private enter(): void {
+  private enter({ resumes = true } = {}): void {
     const name = roomOf(location.hash);
-    if (this.room?.name === name) return;
     this.saveBookmark();
     this.room?.leave();
     document.title = `#${name} · Skein`;
     must("#room-name").textContent = name;
     this.showRooms(name);
-    this.people = [this.person];
     this.own.clear();
     this.showStored(name);
-    this.showMesh(name);
     this.missed = 0;
-    this.room = new Room(this.connection.socket, name, this.person, bookmark(name), {
+    this.room = new Room(this.connection.socket, name, this.person, resumes ? bookmark(name) : null, {
       joined: (problem) => this.showJoined(problem),
       closed: () => this.showClosed(),
       edge: (edge) => this.showEdge(edge),
       message: (message, missed) => this.add(name, message, missed),
       resumed: () => this.showMissed(),
-      gap: () => this.messages.note("messages may be missing here"),
+      gap: () => {
+        this.messages.add("gap");
+        remember(name, "gap");
+      },
       delivery: (id, delivery, milliseconds) => {
         saveDelivery(name, id, delivery);
         this.showDelivery(id, delivery, milliseconds);
       },
       typing: (person) => this.messages.typing(person),
       reaction: (message, emoji, person) => this.messages.react(message, emoji, person),
-      people: (people) => {
-        this.people = people;
-        this.showMesh(name);
-      },
+      people: (people) => this.showMesh(name, people),
+      unlisted: () => this.showRemoval("the list of people"),
       crossed: (person) => this.map.pulse(person),
       trip: (milliseconds) => this.trips.add(milliseconds),
     });
     this.room.join();
   }
 
-  private enterAgain(): void {
-    if (!this.room) return;
-    saveBookmark(this.room.name, null); // a position in another topic means nothing
-    this.room.leave();
-    this.room = null;
-    this.enter();
-  }
-
-  private joinAgain(): void {
-    this.saveBookmark();
-    this.room?.leave();
-    this.room = null;
-    this.enter();
-  }
-
   private showStored(room: string): void {
     const stored = recall(room);
     this.messages.reset(stored);
     for (const message of stored) {
-      if (!message.delivery) continue;
+      if (message === "gap" || !message.delivery) continue;
       this.own.set(message.id, message);
       // The reply went to an earlier channel. The history still confirms the message if it has arrived.
       this.showDelivery(message.id, message.delivery === "sending" ? "unconfirmed" : message.delivery, null);
@@ -214,10 +196,10 @@ class Page {
     hue(must<HTMLElement>("#composer"), this.person.hue);
   }
 
-  private showMesh(room: string): void {
-    showPeople(must("#people"), must("#people-count"), this.people);
-    this.map.show(room, this.people);
-    for (const { edge } of this.people) if (edge !== "") this.edges.add(edge);
+  private showMesh(room: string, people: Person[] | null): void {
+    showPeople(must("#people"), must("#people-count"), people);
+    this.map.show(room, people ?? [this.person]);
+    for (const { edge } of people ?? [this.person]) if (edge !== "") this.edges.add(edge);
     document.body.classList.toggle("fleet", this.edges.size > 1);
   }
 
@@ -246,9 +228,13 @@ class Page {
   private showClosed(): void {
     this.outside = true;
     this.showStatus();
+    this.showRemoval("this room");
+  }
+
+  private showRemoval(place: string): void {
     const notice = must<HTMLElement>("#notice");
-    const again = el("button", { type: "button", class: "link", click: () => this.joinAgain() }, "Join it again");
-    notice.replaceChildren("The server has removed you from this room. ", again);
+    const again = el("button", { type: "button", class: "link", click: () => this.enter() }, "Join it again");
+    notice.replaceChildren(`The server has removed you from ${place}. `, again);
     notice.hidden = false;
   }
 

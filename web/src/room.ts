@@ -5,7 +5,7 @@ import type { Channel, Socket } from "phoenix";
 import { resume, type Resumption } from "@skein-mesh/client";
 import { label, topicOf } from "./connection";
 import { backend, clip, newId, parsePerson, type Person } from "./identity";
-import { Online } from "./online";
+import { Online, type Listener as OnlineListener } from "./online";
 
 /** Message is one chat message. */
 export interface Message {
@@ -18,7 +18,7 @@ export interface Message {
 export type Delivery = "sending" | "delivered" | "failed" | "unconfirmed";
 
 /** Listener receives the events of the room. */
-export interface Listener {
+export interface Listener extends OnlineListener {
   joined(problem: string | null): void;
   /** closed reports that the server has ended the channel. phoenix.js does not join it again. */
   closed(): void;
@@ -33,7 +33,6 @@ export interface Listener {
   delivery(id: string, delivery: Delivery, milliseconds: number | null): void;
   typing(person: Person): void;
   reaction(message: string, emoji: string, person: Person): void;
-  people(people: Person[]): void;
   /** crossed reports that an event of a person arrived. */
   crossed(person: Person): void;
   /** trip reports the time until an event of this tab came back. */
@@ -60,7 +59,7 @@ export class Room {
   /** since is the position of the last message that the page has; null for none. */
   constructor(socket: Socket, readonly name: string, private me: Person, since: string | null, private readonly listener: Listener) {
     this.channel = socket.channel(topicOf(name));
-    this.online = new Online(socket, name, (people) => this.listener.people(people));
+    this.online = new Online(socket, name, listener);
     this.resumption = resume(this.channel, { since, onGap: () => this.listener.gap() });
     this.channel.on("message", (payload) => this.onMessage(payload));
     this.channel.on("typing", (payload) => this.onTyping(payload));
@@ -174,7 +173,7 @@ export class Room {
     this.leave();
     for (const id of this.sent.keys()) this.listener.delivery(id, "unconfirmed", null);
     this.sent.clear();
-    this.listener.people([]);
+    this.listener.people(null);
     this.listener.closed();
   }
 

@@ -275,6 +275,37 @@ test("the page says that the server has ended its channel, and can join again", 
   assert.equal(await alice.text("#state"), "connected");
 });
 
+const lists = (tab, count) => tab.page.locator(`#people-count:text-is("${count}")`).waitFor();
+
+test("a page without a connection does not claim to know who is in the room", async () => {
+  const [alice] = [await open(0, "down"), await open(1, "down")];
+  await lists(alice, 2);
+  await fleet.edges[0].stop();
+  await alice.page.waitForSelector('#status[data-state="lost"]');
+  const shown = [await alice.text("#people-count"), await alice.text("#people")];
+  await fleet.edges[0].start();
+
+  assert.deepEqual(shown, ["?", "not known"]);
+  await lists(alice, 2);
+});
+
+test("the page says that the server has ended its list of people, and can join it again", async () => {
+  const tabs = [await open(0, "unlisted"), await open(1, "unlisted")];
+  for (const { page } of tabs) await page.locator("#people .where", { hasText: "edge-" }).nth(1).waitFor();
+  await run("skein", ["kick", "--topic", "presence:unlisted", "--all-users", "--router", fleet.routers[0].grpc]);
+  for (const tab of tabs) {
+    await eventually("the list changes", async () => (await tab.text("#people-count")) !== "2");
+    await tab.page.getByText("The server has removed you from the list of people.").waitFor();
+    assert.equal(await tab.text("#people-count"), "?");
+  }
+  await tabs[0].picture("unlisted");
+  await tabs[0].say("the chat continues");
+  await tabs[1].hears("the chat continues");
+
+  for (const { page } of tabs) await page.getByRole("button", { name: "Join it again" }).click();
+  for (const tab of tabs) await lists(tab, 2);
+});
+
 test("the page shows that messages are lost", async () => {
   const [alice, bob] = [await open(0, "lost"), await open(1, "lost")];
   await bob.say("one");
@@ -289,4 +320,21 @@ test("the page shows that messages are lost", async () => {
   await bob.say("two");
   await alice.hears("two");
   sender.close();
+});
+
+test("an empty room shows that messages are lost, also after a reload", async () => {
+  const [alice, bob] = [await open(0, "quiet"), await open(1, "quiet")];
+  await bob.page.locator("#edge", { hasText: "edge-b" }).waitFor();
+  await bob.page.click('#rooms a[href="#loom"]');
+  await alice.say("for nobody");
+  await alice.page.getByText("delivered").waitFor();
+  await Promise.all(fleet.routers.map((router) => router.stop("SIGKILL")));
+  await Promise.all(fleet.routers.map((router) => router.start()));
+
+  await bob.page.goBack();
+  const gap = bob.page.locator(".divider", { hasText: "messages may be missing here" });
+  await gap.waitFor();
+  await bob.page.reload();
+  await gap.waitFor();
+  assert.ok(await bob.page.getByText("No messages yet").isHidden());
 });

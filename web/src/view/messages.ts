@@ -3,6 +3,7 @@
 import { el, hue } from "../dom";
 import { initials, type Person } from "../identity";
 import { emojis, type Delivery, type Message } from "../room";
+import type { Entry } from "../scrollback";
 
 /** Actions are the functions of the buttons of a message. */
 export interface Actions {
@@ -33,21 +34,21 @@ export class Messages {
   }
 
   /** reset shows the stored messages of a room. */
-  reset(remembered: Message[]): void {
+  reset(remembered: Entry[]): void {
     this.rows.clear();
     this.typists.forEach(({ timer }) => clearTimeout(timer));
     this.typists.clear();
     this.showTyping();
     this.last = null;
     this.list.replaceChildren();
-    remembered.forEach((message) => this.add(message));
-    if (remembered.length > 0) this.note("earlier messages in this tab");
+    remembered.forEach((entry) => this.add(entry));
+    if (this.rows.size > 0) this.note("earlier messages in this tab");
     this.toEnd();
   }
 
   /** note shows a line between two messages. */
   note(text: string): void {
-    if (this.list.childElementCount === 0 || this.list.lastElementChild?.textContent === text) return;
+    if (this.list.lastElementChild?.textContent === text) return;
     const atEnd = this.isAtEnd();
     this.list.append(el("li", { class: "divider" }, text));
     this.last = null;
@@ -59,8 +60,9 @@ export class Messages {
     return this.rows.has(id);
   }
 
-  /** add shows a message, unless it is already shown. */
-  add(message: Message): void {
+  /** add shows a gap, or a message that is not shown yet. */
+  add(message: Entry): void {
+    if (message === "gap") return this.note("messages may be missing here");
     if (this.rows.has(message.id)) return;
     this.stopTyping(message.from.id);
     const atEnd = this.isAtEnd();
