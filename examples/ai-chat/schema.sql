@@ -28,3 +28,5 @@ CREATE TABLE IF NOT EXISTS photos (
   bytes bytea NOT NULL,
   PRIMARY KEY (owner, id)
 );
+
+CREATE TABLE IF NOT EXISTS ended_logins (id text PRIMARY KEY);

@@ -9,8 +9,9 @@ export const photoTypes = ["image/jpeg", "image/png", "image/gif", "image/webp"]
 export const maxPhotoBytes = 5_000_000;
 export const photoRule = "A photo must be a JPEG, PNG, GIF or WebP file of at most 5 MB.";
 
-/** staleChat is the text with which the server refuses a page that has missed a change. */
+// With these texts, the server refuses a page that has missed a change of its chat, or of the login.
 export const staleChat = "The chat has changed in the meantime. Check it, and try again.";
+export const otherUser = "Another user has logged in. Switch back in another tab.";
 
 /** An answer is `waiting` for an approval or for a tool in the browser. The statuses after it are final. */
 export type Status = "running" | "waiting" | "done" | "stopped" | "failed" | "truncated" | "filtered";
@@ -38,12 +39,19 @@ export interface Chat {
 /**
  * stateOf names the state of a chat, for the server to compare with what a page has shown. Its last answer suffices,
  * because each question, edit and retry creates one with a new id. The growing text of a running answer does not count.
+ * The step of the answer comes first, and the calls that have their decisions follow after commas.
  */
 export function stateOf(messages: Message[]): string {
   const answer = messages.at(-1);
   if (!answer) return "empty";
-  if (isRunning(answer)) return `${answer.id} running`;
-  return `${answer.id} ${answer.metadata?.status} ${answer.parts.length}`;
+
+  const step = isRunning(answer) ? "running" : `${answer.metadata?.status} ${answer.parts.length}`;
+  const calls = isUnfinished(answer) ? answer.parts.filter(isToolUIPart) : [];
+  const decided = calls.filter(({ approval, state }) => {
+    if (approval) return !approval.isAutomatic && approval.approved !== undefined;
+    return isWaiting(answer) && state.startsWith("output-"); // while the answer runs, the backend adds outputs too
+  });
+  return [`${answer.id} ${step}`, ...decided.map(({ toolCallId }) => toolCallId)].join();
 }
 
 /** removalOf names the answers that an edit or a retry of a question removes, each in its state. */
@@ -53,13 +61,9 @@ export function removalOf(messages: Message[], questionId?: string): string[] {
   return removed.filter(({ role }) => role === "assistant").map((answer) => stateOf([answer]));
 }
 
-export function isRunning(message?: Message): boolean {
-  return message?.metadata?.status === "running";
-}
-
-export function isWaiting(message?: Message): boolean {
-  return message?.metadata?.status === "waiting";
-}
+export const isRunning = (message?: Message): boolean => message?.metadata?.status === "running";
+export const isWaiting = (message?: Message): boolean => message?.metadata?.status === "waiting";
+export const isUnfinished = (message?: Message): boolean => isRunning(message) || isWaiting(message);
 
 /** openCalls returns the tool calls that have no final result yet. */
 export function openCalls({ parts }: Message) {

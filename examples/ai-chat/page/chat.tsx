@@ -1,9 +1,10 @@
 // The messages of a chat, and what the user can do with them.
 
 import { type DynamicToolUIPart, getToolName, isToolUIPart, type ToolUIPart } from "ai";
-import { type PropsWithChildren, useRef, useState } from "react";
+import { type MouseEvent, type PropsWithChildren, useRef, useState } from "react";
 import { type Message, removalOf } from "../types";
 import { type Draft, draftOf, Form } from "./form";
+import { request } from "./request";
 import { name } from "./session";
 import { useSharedChat } from "./use-shared-chat";
 
@@ -26,6 +27,7 @@ export default function Chat({ id }: { id: string }) {
   const [typed, setTyped] = useState<Draft>();
   const draft = typed ?? draftOf(unsent);
   const isBlank = !draft.text.trim() && draft.files.length === 0;
+  const isEditing = Boolean(draft.removes?.length);
   const canAsk = !busy && !draft.photo;
 
   /** begin puts a draft into the form. An edit may remove only the answers that the page has at this moment. */
@@ -46,19 +48,23 @@ export default function Chat({ id }: { id: string }) {
 
   function review() {
     chat.clearError();
-    if (draft.removes?.length) begin(draft);
+    if (isEditing) begin(draft);
     scroller.current?.focus(); // in the form, a second Enter would send the edit
     showEnd();
   }
 
   const showEnd = () => scroller.current?.scrollTo({ top: 0 }); // the column is reversed
 
-  // Retry sends a failed question again, unless the user has changed it.
-  const retry = () => chat.regenerate(typed && { messageId: messages.at(-1)?.id });
+  // Retry sends a new question again that has failed, unless the user has changed it. Only Ask sends an edit.
+  const retry = () => chat.regenerate(typed || isEditing ? { messageId: messages.at(-1)?.id } : undefined);
+  const logOut = () => request("/logout", {}).then(() => location.reload(), (cause) => alert(cause.message));
 
   return (
-    <main className="chat">
-      <h1>Chat of {name} <small role="status">{problem?.reason}</small></h1>
+    <main className="chat" onClickCapture={ignoreSecondClick}>
+      <header>
+        <h1>Chat of {name} <small role="status">{problem?.reason}</small></h1>
+        <button onClick={logOut}>Log out</button>
+      </header>
       <div className="scroller" tabIndex={0} ref={scroller}>
         <ol>
           {messages.map((message) => {
@@ -72,26 +78,25 @@ export default function Chat({ id }: { id: string }) {
           })}
         </ol>
       </div>
-      {status === "submitted" && <output>Sending…</output>}
-      {error && (
-        <div className="error">
-          <p role="alert">{error.message}</p>
-          {isStale && <button onClick={review}>Show the chat</button>}
-        </div>
-      )}
-      <Form
-        draft={draft}
-        inputRef={input}
-        isSending={status === "submitted"}
-        onChange={setTyped}
-        onSubmit={submit}
-        onCancel={() => begin(draftOf())}
-      >
+      {error && <p role="alert">{error.message}</p>}
+      <Form draft={draft} inputRef={input} isSending={status === "submitted"} onChange={setTyped} onSubmit={submit}>
         <button disabled={!canAsk}>Ask</button>
         <button type="button" disabled={!stop || isStale} onClick={stop}>Stop</button>
+        <div className="bar">
+          {isEditing && <button type="button" onClick={() => begin(draftOf())}>Cancel</button>}
+          {isStale && <button type="button" onClick={review}>Show the chat</button>}
+          {status === "submitted" && <output>Sending…</output>}
+        </div>
       </Form>
     </main>
   );
+}
+
+/** The first half of a double click can move another button under the pointer, such as Approve. */
+function ignoreSecondClick(event: MouseEvent) {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
 }
 
 type ItemProps = PropsWithChildren<{ chat: SharedChat; message: Message; edit?: () => void }>;

@@ -28,11 +28,10 @@ interface Props {
   isSending: boolean;
   onChange(change: (typed?: Draft) => Draft): void;
   onSubmit(): void;
-  onCancel(): void;
   children: ReactNode;
 }
 
-export function Form({ draft, inputRef, isSending, onChange, onSubmit, onCancel, children }: Props) {
+export function Form({ draft, inputRef, isSending, onChange, onSubmit, children }: Props) {
   const { removes = [] } = draft;
   const later = removes.length - 1;
 
@@ -66,7 +65,6 @@ export function Form({ draft, inputRef, isSending, onChange, onSubmit, onCancel,
               <input type="checkbox" required /> Delete {later} later {later === 1 ? "question" : "questions"} too
             </label>
           )}
-          <button type="button" onClick={onCancel}>Cancel</button>
         </p>
       )}
       <p>

@@ -2,6 +2,7 @@
 
 import type { Chunk } from "../types";
 import { followAnswer } from "./follow";
+import { client } from "./session";
 
 const id = new URLSearchParams(location.search).get("answer") ?? "";
 const text = document.querySelector(".text")!;
@@ -12,5 +13,6 @@ function write(chunk: Chunk) {
   if (chunk.type === "start" || chunk.type === "finish") status.textContent = chunk.messageMetadata?.status ?? "";
 }
 
+client.onState(() => (document.querySelector("small")!.textContent = client.refusal));
 const chunks = followAnswer(id, { endsAtWait: false });
 chunks.pipeTo(new WritableStream({ write })).catch((error) => (status.textContent = error.message));

@@ -1,7 +1,7 @@
 // Calls the routes of the server, as the user whom the page shows.
 
-import { routePrefix } from "../types";
-import { user } from "./session";
+import { otherUser, routePrefix } from "../types";
+import { client, user } from "./session";
 
 /** request returns the JSON of a route, and posts the body if there is one. A refusal is an error with a `status`. */
 export async function request<Result>(path: string, body?: object, signal?: AbortSignal): Promise<Result> {
@@ -16,6 +16,7 @@ export async function request<Result>(path: string, body?: object, signal?: Abor
   const { status } = response;
   const isExplained = status < 500 && response.headers.get("content-type")?.startsWith("text/plain");
   const message = isExplained ? await response.text() : `The server has responded with status ${status}.`;
+  if (status === 401 || message === otherUser) void client.refreshToken(); // it finds the same, and closes the socket
   throw Object.assign(new Error(message), { status });
 }
 

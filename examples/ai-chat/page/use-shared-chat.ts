@@ -3,7 +3,7 @@
 import { useChat, type UseChatHelpers } from "@ai-sdk/react";
 import type { ChatInit, ChatRequestOptions, ChatStatus, ChatTransport } from "ai";
 import { useMemo, useState } from "react";
-import { type Decision, failureOf, isRunning, isWaiting, type Message, staleChat, stateOf } from "../types";
+import { type Decision, failureOf, isRunning, isUnfinished, type Message, staleChat, stateOf } from "../types";
 import { insist, request } from "./request";
 import { transport } from "./transport";
 import { useBrowserTools } from "./use-browser-tools";
@@ -31,6 +31,9 @@ interface Writes extends Questions {
   /** The state of the chat in which the page has cleared the error. */
   cleared?: string;
 }
+
+const lastIdOf = (messages: Message[]): string => messages.at(-1)?.id ?? "none";
+const failureIn = (shown: Message[], error: Error) => ({ error, time: performance.now(), shown: lastIdOf(shown) });
 
 /** useSharedChat is useChat with the stored messages. While an answer is unfinished, its `stop` ends it everywhere. */
 export function useSharedChat(id: string, { onToolCall, ...options }: Options = {}) {
@@ -133,15 +136,7 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
   }, [cause, ending]);
   const idleStatus = error ? "error" : "ready";
   const status: ChatStatus = isSending ? "submitted" : isRunning(answer) ? "streaming" : idleStatus;
-  const stop = isRunning(answer) || isWaiting(answer) ? () => post("stop") : undefined;
+  const stop = isUnfinished(answer) ? () => post("stop") : undefined;
 
   return { ...actions, id, messages, status, error, stop, unsent, isStale, loading, problem };
-}
-
-function failureIn(messages: Message[], error: Error): Failure {
-  return { error, time: performance.now(), shown: lastIdOf(messages) };
-}
-
-function lastIdOf(messages: Message[]): string {
-  return messages.at(-1)?.id ?? "none";
 }

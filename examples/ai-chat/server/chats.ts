@@ -4,19 +4,12 @@ import { isDeepStrictEqual } from "node:util";
 import { asSchema, getToolName, type ToolSet } from "ai";
 import { HTTPException } from "hono/http-exception";
 import type { Chunk, Decision, Message } from "../types";
-import { isRunning, isWaiting, removalOf, staleChat, stateOf, undecidedCalls } from "../types";
+import { isWaiting, removalOf, staleChat, stateOf, undecidedCalls } from "../types";
 import { type Answer, append, interrupt, readChunks, release } from "./answers";
 import { toMessage } from "./chunks";
 import { type Database, pool, publish, transaction } from "./database";
 import { storePhotos } from "./photos";
 import { toolsOf } from "./tools";
-
-/** View is the chat that a page showed when its user acted. `seen` is the result of stateOf. */
-export interface View {
-  owner: string;
-  chat: string;
-  seen: string;
-}
 
 const stalePage = new HTTPException(409, { message: staleChat });
 const unnamedRemoval = new HTTPException(409, {
@@ -40,27 +33,25 @@ export async function readChat(db: Database, owner: string, chat: string): Promi
 }
 
 /** chatOf returns the chat of an answer, which a retry or an edit may have deleted. */
-export async function chatOf(owner: string, id: string): Promise<string> {
+async function chatOf(owner: string, id: string): Promise<string> {
   const { rows: [answer] } = await pool.query("SELECT chat FROM answers WHERE id = $1 AND owner = $2", [id, owner]);
   if (!answer) throw stalePage;
   return answer.chat;
 }
 
-/** write locks a chat, and runs work only if the page has shown it as it is. `open` is its unfinished answer. */
-function write<Result>(view: View, work: (db: Database, messages: Message[], open?: Answer) => Promise<Result>) {
-  const { owner, chat, seen } = view;
+/** Change gets a chat and its unfinished answer. It must compare them with `seen`, the stateOf what its page showed. */
+type Change<Result> = (db: Database, messages: Message[], open?: Answer) => Promise<Result>;
 
+/** lock runs a change while nothing else can write to the chat, and tells the user's pages about it. */
+function lock<Result>(owner: string, chat: string, change: Change<Result>): Promise<Result> {
   return transaction(async (db) => {
     await db.query("SELECT pg_advisory_xact_lock(hashtext($1))", [`chat:${owner}:${chat}`]); // against other pages
     const { rows: [open] } = await db.query<Answer>(`
       SELECT id, owner, chat, length, attempt FROM answers
       WHERE owner = $1 AND chat = $2 AND message IS NULL FOR UPDATE`, [owner, chat]); // against the model
 
-    const messages = await readChat(db, owner, chat);
-    if (stateOf(messages) !== seen) throw stalePage;
-
     await publish(db, `chat:${owner}:${chat}`, "changed");
-    return work(db, messages, open);
+    return change(db, await readChat(db, owner, chat), open);
   });
 }
 
@@ -69,10 +60,10 @@ function write<Result>(view: View, work: (db: Database, messages: Message[], ope
  * chat already has replaces itself and all later messages. An id in its place asks the stored question again.
  * `removes` is the result of removalOf when the user began. Without it, only the answer that `seen` names can go.
  */
-export function ask(view: View, asked: Message | string, removes?: string[]): Promise<string> {
-  const { owner, chat } = view;
+export function ask(owner: string, chat: string, seen: string, asked: Message | string, removes?: string[]) {
+  return lock(owner, chat, async (db, messages, open) => {
+    if (stateOf(messages) !== seen) throw stalePage;
 
-  return write(view, async (db, messages, open) => {
     const isRetry = typeof asked === "string";
     const stored = messages.find(({ id, role }) => id === asked && role === "user");
     const question = isRetry ? stored : await storePhotos(db, owner, asked);
@@ -97,46 +88,40 @@ export function ask(view: View, asked: Message | string, removes?: string[]): Pr
 }
 
 /** stop ends an answer. It is no error if the chat's last answer has ended already. */
-export async function stop(view: View, id: string): Promise<void> {
-  try {
-    await write(view, async (db, _, open) => {
-      if (open?.id !== id) throw stalePage;
-      await interrupt(db, open);
-    });
-  } catch (error) {
-    const answer = error === stalePage ? (await readChat(pool, view.owner, view.chat)).at(-1) : undefined;
-    const hasEnded = answer?.id === id && !isRunning(answer) && !isWaiting(answer);
-    if (!hasEnded) throw error;
-  }
+export async function stop(owner: string, id: string, seen: string): Promise<void> {
+  await lock(owner, await chatOf(owner, id), async (db, messages, open) => {
+    if (messages.at(-1)?.id !== id) throw stalePage;
+    if (!open) return;
+    if (stateOf(messages) !== seen) throw stalePage;
+    await interrupt(db, open);
+  });
 }
 
 /** decide adds the first decision about a stored call, and the answer continues when no call lacks one. */
-export async function decide(view: View, id: string, decision: Decision): Promise<void> {
-  try {
-    await write(view, async (db, messages, open) => {
-      const answer = messages.at(-1);
-      if (answer?.id !== id || !open || !isWaiting(answer)) throw stalePage;
-
-      const calls = undecidedCalls(answer);
-      const call = calls.find(({ approval, toolCallId }) => {
-        if ("approvalId" in decision) return approval?.id === decision.approvalId;
-        return toolCallId === decision.toolCallId && !approval; // an output cannot take the place of an approval
-      });
-      if (!call) throw stalePage;
-      if ("output" in decision) await checkOutput(view.owner, getToolName(call), decision.output);
-
-      if (calls.length > 1) {
-        await append(db, open, [decision, { type: "finish", messageMetadata: { status: "waiting" } }]);
-      } else {
-        await append(db, open, [decision, { type: "start", messageMetadata: { status: "running" } }]);
-        await release(db, open);
-      }
+export async function decide(owner: string, id: string, seen: string, decision: Decision): Promise<void> {
+  await lock(owner, await chatOf(owner, id), async (db, messages, open) => {
+    const answer = messages.at(-1);
+    const isSameStep = stateOf(messages).split(",")[0] === seen.split(",")[0]; // it undoes no other call's decision
+    const calls = answer?.id === id && isWaiting(answer) && isSameStep ? undecidedCalls(answer) : [];
+    const call = calls.find(({ approval, toolCallId }) => {
+      if ("approvalId" in decision) return approval?.id === decision.approvalId;
+      return toolCallId === decision.toolCallId && !approval; // an output cannot take the place of an approval
     });
-  } catch (error) {
-    const chunks = error === stalePage ? await readChunks(pool, view.owner, id) : null;
-    const isRepetition = chunks?.some((chunk) => isDeepStrictEqual(chunk, decision));
-    if (!isRepetition) throw error;
-  }
+
+    if (!call || !open) {
+      const isRepetition = (await readChunks(db, owner, id))?.some((chunk) => isDeepStrictEqual(chunk, decision));
+      if (isRepetition) return;
+      throw stalePage;
+    }
+    if ("output" in decision) await checkOutput(owner, getToolName(call), decision.output);
+
+    if (calls.length > 1) {
+      await append(db, open, [decision, { type: "finish", messageMetadata: { status: "waiting" } }]);
+    } else {
+      await append(db, open, [decision, { type: "start", messageMetadata: { status: "running" } }]);
+      await release(db, open);
+    }
+  });
 }
 
 /** checkOutput refuses an output that does not fit the outputSchema of its tool, which the SDK does not check. */

@@ -3,6 +3,9 @@
 import { type DynamicToolUIPart, type FinishReason, getToolName, readUIMessageStream, type ToolUIPart } from "ai";
 import { type Chunk, isWaiting, type Message, openCalls, type Status } from "../types";
 
+/** streamOf is ReadableStream.from, which the types of TypeScript lack. */
+export const streamOf: <T>(items: T[] | AsyncIterable<T>) => ReadableStream<T> = Reflect.get(ReadableStream, "from");
+
 /** addChunk appends a chunk to a list. It merges consecutive tokens, so that pages have less to process. */
 export function addChunk(chunks: Chunk[], chunk: Chunk): void {
   const last = chunks.at(-1);
@@ -74,12 +77,7 @@ export async function toMessage(id: string, chunks: Chunk[]): Promise<Message> {
   const merged: Chunk[] = [];
   for (const chunk of chunks) addChunk(merged, { ...chunk }); // the SDK copies the message for each chunk
 
-  const stream = new ReadableStream<Chunk>({
-    start(controller) {
-      for (const chunk of merged) controller.enqueue(chunk);
-      controller.close();
-    },
-  });
+  const stream = streamOf(merged);
   const onError = (error: unknown) => console.error(`answer ${id} has an invalid chunk:`, error);
 
   let message: Message = { id, role: "assistant", parts: [], metadata: { status: "running" } };

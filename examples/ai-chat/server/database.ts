@@ -31,3 +31,8 @@ export async function publish(db: Database, topic: string, event: string, payloa
   const values = [topic, event, JSON.stringify(payload)];
   await db.query("INSERT INTO skein_outbox (topic, event, payload) VALUES ($1, $2, $3)", values);
 }
+
+/** disconnect closes a user's sockets if the transaction commits. Devices that are still logged in reconnect. */
+export async function disconnect(db: Database, user: string): Promise<void> {
+  await db.query("INSERT INTO skein_outbox (action, target_user) VALUES ('disconnect', $1)", [user]);
+}

@@ -28,7 +28,8 @@ export async function readPhoto(db: Database, owner: string, url: string) {
 /** storePhotos accepts only data URLs and the user's stored photos. The SDK would download any other URL. */
 export function storePhotos(db: Database, owner: string, question: Message): Promise<Message> {
   return mapFiles(question, async (file) => {
-    const bytes = (await readPhoto(db, owner, file.url))?.bytes ?? decode(file.url);
+    const data = file.url.match(/^data:image\/\w+;base64,(.*)/s)?.[1] ?? "";
+    const bytes = (await readPhoto(db, owner, file.url))?.bytes ?? Buffer.from(data, "base64");
     const type = typeOf(bytes);
     if (bytes.length > maxPhotoBytes) throw new HTTPException(413, { message: photoRule });
     if (!type) throw new HTTPException(400, { message: photoRule });
@@ -49,12 +50,6 @@ export function inlinePhotos(owner: string, message: Message): Promise<Message> 
     if (!mediaType) return { type: "text", text: "(An attached file was no photo.)" }; // it would fail each prompt
     return { ...file, mediaType, url: `data:${mediaType};base64,${photo.bytes.toString("base64")}` };
   });
-}
-
-function decode(url: string): Buffer {
-  const header = url.match(/^data:image\/\w+;base64,/)?.[0];
-  if (!header) throw new HTTPException(400, { message: photoRule });
-  return Buffer.from(url.slice(header.length), "base64");
 }
 
 function typeOf(bytes: Buffer): string | undefined {

@@ -6,7 +6,7 @@ import { HTTPException } from "hono/http-exception";
 import { z } from "zod";
 import { type Batch, type Chat, photoRule, routePrefix } from "../types";
 import { readChunks } from "./answers";
-import { ask, chatOf, decide, readChat, stop } from "./chats";
+import { ask, decide, readChat, stop } from "./chats";
 import { pool } from "./database";
 import { type Login, login } from "./login";
 import { readPhoto } from "./photos";
@@ -48,7 +48,7 @@ routes.post("/chats/:id", async (context) => {
   const { seen, question, retry, removes } = await bodyOf(context, fields.shape);
   const asked = question ?? retry;
   if (!asked) return context.text("The body must have a question, or the id of one in retry.", 400);
-  return context.json({ id: await ask({ owner: context.var.user, chat: idOf(context), seen }, asked, removes) });
+  return context.json({ id: await ask(context.var.user, idOf(context), seen, asked, removes) });
 });
 
 routes.get("/answers/:id", async (context) => {
@@ -57,16 +57,14 @@ routes.get("/answers/:id", async (context) => {
 });
 
 routes.post("/answers/:id/stop", async (context) => {
-  const [owner, id] = [context.var.user, idOf(context)];
   const { seen } = await bodyOf(context, {});
-  await stop({ owner, chat: await chatOf(owner, id), seen }, id);
+  await stop(context.var.user, idOf(context), seen);
   return context.json({});
 });
 
 routes.post("/answers/:id/decisions", async (context) => {
-  const [owner, id] = [context.var.user, idOf(context)];
   const { seen, decision } = await bodyOf(context, { decision: decisionSchema });
-  await decide({ owner, chat: await chatOf(owner, id), seen }, id, decision);
+  await decide(context.var.user, idOf(context), seen, decision);
   return context.json({});
 });
 

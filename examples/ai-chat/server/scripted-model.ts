@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import type { LanguageModel } from "ai";
+import { streamOf } from "./chunks";
 
 type Model = Extract<LanguageModel, { specificationVersion: "v4" }>;
 type Call = Parameters<Model["doStream"]>[0];
@@ -19,18 +20,7 @@ export const scriptedModel: Model = {
   modelId: "scripted",
   supportedUrls: {},
   doGenerate: () => Promise.reject(new Error("the scripted model only streams")),
-
-  async doStream(call) {
-    const parts = respond(call);
-    const stream = new ReadableStream<Part>({
-      async pull(controller) {
-        const { done, value } = await parts.next();
-        if (done) controller.close();
-        else controller.enqueue(value);
-      },
-    });
-    return { stream };
-  },
+  doStream: async (call) => ({ stream: streamOf(respond(call)) }),
 };
 
 /** respond continues after whatever the prompt already has of the answer. */
@@ -47,10 +37,8 @@ function respond({ prompt, abortSignal }: Call): AsyncGenerator<Part> {
 }
 
 function textOf(prompt: Call["prompt"]): string {
-  const texts = prompt.flatMap(({ content }) => {
-    return typeof content === "string" ? [] : content.map((part) => (part.type === "text" ? part.text : ""));
-  });
-  return texts.join("");
+  const parts = prompt.flatMap(({ content }) => (typeof content === "string" ? [] : [...content]));
+  return parts.map((part) => (part.type === "text" ? part.text : "")).join("");
 }
 
 /** callTools looks at the weather, sends mail to each address in the question, and asks for a "time zone" in it. */

@@ -69,10 +69,12 @@ export class Checks {
       const isMisplaced = owner !== view.user || chat !== tab.chat;
       if (isMisplaced) this.report("an action has reached another account", { kind, owner });
       else if (!now && !shown) this.report("an action has removed a message that its page did not show", old);
-      else if (!now && !matches(shown, old, { exceptDecisions: true })) {
+      else if (!now && !matches(shown, old)) {
         this.report("an action has removed an answer that its page did not show in full", { shown, old });
       } else if (old && !shown) this.report("an action has changed an answer that its page did not show", old);
-      else if (!old) this.#checkQuestion(before.filter((row) => row.owner === owner && row.chat === chat), view);
+      else if (!call && kind !== "browser tool" && hasUnseenApproval(shown, old)) {
+        this.report("an action has ended an answer whose approval its page did not show", { shown, old });
+      } else if (!old) this.#checkQuestion(before.filter((row) => row.owner === owner && row.chat === chat), view);
       else if (now && call) this.#checkDecision(kind, call, old, now);
     }
   }
@@ -226,14 +228,21 @@ export class Checks {
   }
 }
 
+/** The page shows a question for approval, or no call at all, where the database has an approved mail. */
+function hasUnseenApproval(shown, stored) {
+  return stored?.calls.some(([name, state], i) => {
+    const isApproved = name.startsWith("sendMail") && state === "approved";
+    return isApproved && (shown.calls[i]?.[1] ?? "asks") === "asks";
+  });
+}
+
 function sameChat(shown, stored) {
   return shown.length === stored.length && shown.every((exchange, i) => matches(exchange, stored[i]));
 }
 
 /** matches tells whether a page shows everything that a stored exchange has. */
-function matches(shown, stored, { exceptDecisions = false } = {}) {
+function matches(shown, stored) {
   if (shown.id !== stored.id || shown.status !== stored.status) return false;
   if (stored.status === "running") return shown.text.startsWith(stored.text);
-  if (stored.status === "waiting" && exceptDecisions) return shown.calls.length === stored.calls.length;
   return isDeepStrictEqual(shown, stored);
 }

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import { build as bundle } from "esbuild";
 import { Browser, checkScreens } from "../lib/browser.mjs";
-import { App, example, photo, photoRule, question } from "./ai-chat-app.mjs";
+import { eventually } from "../lib/wait.mjs";
+import { App, Device, example, photo, photoRule, question } from "./ai-chat-app.mjs";
 
 const browser = new Browser();
 const app = new App(browser);
@@ -129,4 +130,69 @@ test("the login returns to the chat that was asked for, and to no other site", a
     const response = await fetch(`${url}/login?${query}`, { redirect: "manual" });
     assert.equal(response.headers.get("location"), "/", next);
   }
+});
+
+/** followEverywhere starts an endless answer, and shows it in two more tabs of a browser, and on another device. */
+async function followEverywhere() {
+  const { url } = app.servers[0];
+  const address = `/?chat=chat-${++chats}`;
+  const first = new Device(await browser.page(`${url}/login?${new URLSearchParams({ user: "ada", next: address })}`));
+  const id = await first.ask("Count to 100000 at 20");
+
+  const tabs = [];
+  const closes = [];
+  for (const path of [address, `/plain.html?answer=${id}`]) {
+    const page = await first.page.context().newPage();
+    const connected = page.waitForEvent("websocket");
+    await page.goto(url + path);
+    const socket = await connected;
+    closes.push(() => socket.isClosed());
+    tabs.push(new Device(page));
+  }
+  const phone = await app.open("ada", address);
+  await Promise.all([...tabs, phone].map((each) => each.reaches(1)));
+
+  /** check expects that only the other device still receives the answer. */
+  async function check() {
+    await phone.reaches((await phone.reaches(1)) + 20);
+    await eventually("the sockets of the tabs close", () => closes.every((isClosed) => isClosed()));
+    const texts = () => Promise.all(tabs.map((tab) => tab.text()));
+    await tabs[1].page.getByRole("status").getByText(/logged out|another user/).waitFor();
+    const before = await texts();
+
+    await phone.reaches((await phone.reaches(1)) + 40);
+    assert.deepEqual(await texts(), before);
+    await phone.write("Stop");
+  }
+  return { first, check };
+}
+
+test("a logout stops the answer in the browser's other tabs, and its cookies are worthless at once", async () => {
+  const { first, check } = await followEverywhere();
+  const cookie = (await first.page.context().cookies()).map(({ name, value }) => `${name}=${value}`).join("; ");
+  await first.press("Log out");
+  await first.page.locator("[name=user]").waitFor();
+
+  // A tab can ask for its next token before the response to the logout has reached the browser.
+  assert.equal((await fetch(`${app.servers[0].url}/token`, { headers: { cookie } })).status, 401);
+  await check();
+});
+
+test("a login as another user stops the answer in the browser's other tabs", async () => {
+  const { first, check } = await followEverywhere();
+  await first.visit("/login?user=bob");
+  await check();
+});
+
+test("a tab that learns of another user from a request closes its socket", async () => {
+  const device = await app.open("ada");
+  const connected = device.page.waitForEvent("websocket");
+  await device.visit(`/?chat=chat-${++chats}`);
+  const socket = await connected;
+  await device.page.locator('button:text("Ask"):enabled').waitFor();
+
+  await device.page.context().addCookies([{ name: "chat_user", value: "bob", url: app.servers[0].url }]);
+  await device.page.fill("input", "Count to 1");
+  assert.equal((await device.write("Ask")).status(), 409);
+  await eventually("the socket closes", () => socket.isClosed());
 });

@@ -222,3 +222,119 @@ test("the error of a lost race hides no failure of the model, and ends with the 
   await device.shows("footer b, [role=alert]", ["failed", "failed", "done"]);
   assert.equal((await device.write("Retry")).status(), 200);
 });
+
+/** tapTwice presses a button twice. In between, it checks that no control has moved to any point of that button. */
+async function tapTwice(page, label) {
+  const button = page.getByRole("button", { name: label });
+  const box = await button.boundingBox();
+  await page.mouse.click(box.x + box.width / 2, box.y + box.height / 2);
+  await button.waitFor({ state: "detached" });
+
+  const controls = await page.evaluate(({ x, y, width, height }) => {
+    const found = new Set();
+    for (let left = x; left < x + width; left += 4) {
+      for (let top = y; top < y + height; top += 4) {
+        const control = document.elementFromPoint(left, top).closest("a, button, input, label");
+        if (control) found.add(control.outerHTML);
+      }
+    }
+    return [...found];
+  }, box);
+  assert.deepEqual(controls, []);
+  await page.mouse.click(box.x + box.width / 2, box.y + box.height / 2);
+}
+
+test("on a phone, a double tap on Show the chat or Cancel presses nothing else", async () => {
+  const { chat, device, page } = await openChat();
+  await page.setViewportSize({ width: 430, height: 800 });
+  await device.sleep();
+  await askElsewhere(chat, "Mail a@x", "waiting");
+  const seen = await app.seen(chat);
+  await page.fill("input", "Count to 1");
+  assert.equal((await device.write("Ask")).status(), 409);
+  await device.ends("waiting");
+
+  const writes = countWrites(page);
+  await tapTwice(page, "Show the chat");
+  await page.fill("input", "");
+  await page.getByLabel("Edit").click();
+  await tapTwice(page, "Cancel");
+  assert.deepEqual([writes.count, await app.seen(chat), await device.texts("[role=alert]")], [0, seen, []]);
+});
+
+test("the second half of a double click does nothing, whichever button has moved under it", async () => {
+  const { device, page } = await openChat();
+  await device.ask("Mail a@x");
+  await device.ends("waiting");
+
+  await page.getByLabel("Edit").click();
+  await page.getByText("Approve").hover();
+  const writes = countWrites(page);
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+
+  const response = await device.write("Stop");
+  assert.deepEqual([writes.count, response.status()], [1, 200]);
+});
+
+test("Retry after a failed edit writes the last answer again, and the edit stays in the form", async () => {
+  const texts = ["First: count to 1", "Second: count to 1"];
+  const { chat, device, page } = await openChat(...texts);
+  await device.setOnline(false);
+  await page.getByLabel("Edit").first().click();
+  await page.fill("input", "Edited: count to 2");
+  await page.getByLabel("Delete 1 later question too").check();
+  await device.press("Ask");
+  await page.locator("[role=alert]").waitFor();
+  await device.setOnline(true);
+
+  const { id } = await (await device.write("Retry")).json();
+  const stored = await app.messages(chat);
+  assert.deepEqual(stored.filter(({ role }) => role === "user").map(({ parts }) => parts[0].text), texts);
+  assert.equal(stored.at(-1).id, id);
+  await device.shows("footer b", ["done", "done"]);
+  assert.equal(await page.inputValue("input"), "Edited: count to 2");
+});
+
+for (const label of ["Ask", "Retry", "Stop"]) {
+  test(`${label} is refused if its page has missed an approval`, async () => {
+    const { chat, device, page } = await openChat();
+    await device.ask("Mail a@x and b@x, and count to 1");
+    await device.ends("waiting");
+    await device.sleep();
+    const other = await app.open("ada", `/?chat=${chat}`);
+    await other.write("Approve");
+
+    await page.fill("input", "Count to 2");
+    assert.equal((await device.write(label)).status(), 409);
+    await device.shows("[role=alert]", [stale]);
+
+    await page.locator("code", { hasText: "approved" }).waitFor();
+    await device.press("Show the chat");
+    assert.equal((await device.write(label)).status(), 200);
+  });
+}
+
+test("Stop is refused if the answer runs again after an approval that its page has missed", async () => {
+  const chat = `chat-${++chats}`;
+  const { id } = await (await app.ask(chat, question("q", "Mail a@x, count to 1, and wait"))).json();
+  const other = await app.open("ada", `/?chat=${chat}`);
+  await other.write("Approve");
+
+  assert.equal((await app.call("ada", `/answers/${id}/stop`, { seen: `${id} running` })).status, 409);
+  await other.ends("running");
+  assert.equal((await other.write("Stop")).status(), 200);
+});
+
+test("a page that has missed an approval can decide about the other call, and both mails are sent", async () => {
+  const { chat, device, page } = await openChat();
+  await device.ask("Mail a@x and b@x, and count to 1");
+  await device.ends("waiting");
+  await device.sleep();
+  const other = await app.open("ada", `/?chat=${chat}`);
+  await other.write("Approve");
+
+  await page.getByText("Approve").last().click();
+  await other.ends("done");
+  assert.equal(await other.page.locator("code", { hasText: '{"sent":true}' }).count(), 2);
+});

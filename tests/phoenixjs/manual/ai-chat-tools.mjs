@@ -100,6 +100,7 @@ test("the server takes no decision that does not belong to an open call", async 
 test("a new question ends the wait, and no tool of that step runs", async () => {
   const { device } = await waiting("Mail f@x and g@x, and count to 3");
   await device.write("Approve");
+  await device.shows("code", [weather, mail("f@x", "approved"), mail("g@x", "…ApproveReject")]);
   await device.ask("Count to 2");
 
   await device.shows("code, footer b", [

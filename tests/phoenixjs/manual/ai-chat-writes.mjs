@@ -260,7 +260,7 @@ test("a page takes no question until it has loaded its chat", async () => {
 
   await device.page.fill("input", "Second: count to 4");
   await device.page.press("input", "Enter");
-  await device.shows("li, button:enabled", []);
+  await device.shows("li, button:enabled", ["Log out"]);
 
   release();
   await device.write("Stop");
@@ -270,9 +270,10 @@ test("a page takes no question until it has loaded its chat", async () => {
 
 test("an app's own login can have any id without a colon, and a name", async () => {
   const contents = readFileSync(`${example}/server/login.ts`, "utf8")
-    .replace(/^ {2}return \{ id: getCookie.*/m, 'return { id: context.req.header("id"), name: "Ada L." };');
+    .replace(/^ {2}return .*\{ id: getCookie.*/m, 'return { id: context.req.header("id"), name: "Ada L." };');
   const outfile = `${example}/dist/own-login.js`;
-  await bundle({ stdin: { contents, loader: "ts" }, format: "esm", outfile });
+  const stdin = { contents, loader: "ts", resolveDir: `${example}/server` };
+  await bundle({ stdin, bundle: true, packages: "external", platform: "node", format: "esm", outfile });
   const { login } = await import(outfile);
   login.onError((error, context) => context.text(error.message, 500));
   const session = (id) => login.request("/session", { headers: { id } });
