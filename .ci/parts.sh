@@ -273,7 +273,6 @@ part_seeds() {
   packages=$(importers pgregory.net/rapid)
   RAPID_SEED=$seed tests -count 1 -p 2 $packages
   suite -run "$(seeded)" ./tests/cluster -first-fault "$seed" -faults 5
-  suite -run RandomSites ./services/router/internal/handlers/pool -first-fault "$seed" -faults 200
   suite -parallel 3 ./tests/chaos -seed "$seed" -plans 1
   SKEIN_SEED=$seed suite -parallel 1 -run "$judge" ./tests/e2e
   quietly node tests/clients/run.mjs --only '^random' --seed "$seed" "node tests/clients/drivers/js.mjs"

@@ -47,7 +47,7 @@ var heavy = []struct {
 	{"github.com/hashicorp/", []string{"internal/cluster/serf/", "internal/cluster/clustertest/"}},
 	{"github.com/google/btree/", []string{"internal/ordered/"}},
 	{"github.com/gofiber/", []string{"services/edge/internal/socket/"}},
-	{"github.com/valyala/", []string{"services/edge/internal/socket/"}},
+	{"github.com/valyala/", []string{"services/edge/internal/socket/", "services/router/internal/handlers/pool/"}},
 	{"github.com/fasthttp/", []string{"services/edge/internal/socket/", "cmd/skein/verify/", "internal/dashboard/", "examples/go-chat/say/"}},
 	{"golang.org/x/sys/", []string{"internal/proc/", "internal/rawio/", "services/edge/internal/socket/", "cmd/skein/", "internal/testkit/", "tests/namespaces/"}},
 	{"github.com/prometheus/", []string{".ci/generate/metrics/", "internal/telemetry/"}},
@@ -128,7 +128,7 @@ func TestChannelImportsTheStandardLibraryOnly(t *testing.T) {
 func unlinked() map[string][]string {
 	var (
 		gossip    = []string{"github.com/hashicorp/serf/", "github.com/hashicorp/memberlist/"}
-		webServer = []string{"github.com/gofiber/", "github.com/valyala/fasthttp/", "github.com/fasthttp/"}
+		webServer = []string{"github.com/gofiber/", "github.com/fasthttp/"}
 		terminal  = []string{"charm.land/", "github.com/spf13/cobra/"}
 		xds       = []string{"github.com/envoyproxy/", "github.com/cncf/xds/"}
 		k8s       = []string{"k8s.io/client-go/"}

@@ -79,7 +79,7 @@ func TestEachPushArrivesOnce(t *testing.T) {
 			for range clients {
 				conn := join(t, a[2])
 				all.Go(func() {
-					pace := time.NewTicker(20 * time.Millisecond) // routers observe a connection for 2 s before they reuse any
+					pace := time.NewTicker(20 * time.Millisecond) // routers observe a connection for 0.5 s before they reuse any
 					defer pace.Stop()
 					for n := 1; n <= pushes && !t.Failed(); n++ {
 						call(t, conn, "count", n)

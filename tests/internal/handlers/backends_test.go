@@ -11,8 +11,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
-	"time"
 
 	"github.com/skein-mesh/skein/tests/process"
 )
@@ -30,6 +30,9 @@ func (s server) String() string { return s.name }
 
 const (
 	node     = "node app.mjs http ADDRESS"
+	nodeTLS  = "node app.mjs https ADDRESS"
+	nodeH2   = "node app.mjs h2 ADDRESS"
+	uvicorn  = "uvicorn app:application --interface wsgi --no-access-log --host HOST --port PORT"
 	gunicorn = "gunicorn app --bind ADDRESS --timeout 0"
 	puma     = "puma app.ru --environment production --early-hints --threads 0:256 --bind "
 )
@@ -37,8 +40,8 @@ const (
 var servers = []server{
 	{name: "grpc", scheme: "grpc"},
 	{name: "node", scheme: "http", command: node},
-	{name: "node-tls", scheme: "https", command: "node app.mjs https ADDRESS"},
-	{name: "node-h2", scheme: "https", command: "node app.mjs h2 ADDRESS"},
+	{name: "node-tls", scheme: "https", command: nodeTLS},
+	{name: "node-h2", scheme: "https", command: nodeH2},
 	{name: "gunicorn", scheme: "http", command: gunicorn + " --threads 32 --keep-alive 5"},
 	{name: "gunicorn-sync", scheme: "http", command: gunicorn + " --workers 4", closes: true},
 	{name: "puma", scheme: "http", command: puma + "tcp://ADDRESS"},
@@ -98,6 +101,15 @@ func (s server) start(t *testing.T) *backend {
 	return b
 }
 
+// sideBySide runs subtests that only wait, so that they do not count towards the limit of parallel tests.
+func sideBySide[T fmt.Stringer](t *testing.T, cases []T, test func(*testing.T, T)) {
+	var running sync.WaitGroup
+	for _, c := range cases {
+		running.Go(func() { t.Run(c.String(), func(t *testing.T) { test(t, c) }) })
+	}
+	running.Wait()
+}
+
 func (b *backend) file(name string) string { return filepath.Join(b.folder, name) }
 
 // configure fills in a file. The arguments are placeholders and values in turn.
@@ -107,26 +119,24 @@ func (b *backend) configure(t *testing.T, name string, values ...string) {
 	must(t, os.WriteFile(b.file(name), []byte(strings.NewReplacer(values...).Replace(string(template))), 0o600))
 }
 
-func (b *backend) launchNginx(t *testing.T, upstream string) {
+func (b *backend) launchNginx(t *testing.T, upstream string) *process.Process {
 	listen := strings.ReplaceAll(b.nginx, "ADDRESS", b.address)
 	b.configure(t, "nginx.conf", "LISTEN", listen, "UPSTREAM", upstream, "DIRECTIVES", b.directives)
-	b.launch(t, "/usr/sbin/nginx -e stderr -p . -c nginx.conf", b.address)
+	return b.launch(t, "/usr/sbin/nginx -e stderr -p . -c nginx.conf", b.address)
 }
 
-func (b *backend) launchApache(t *testing.T, mpm, upstream string) {
+func (b *backend) launchApache(t *testing.T, mpm, upstream string) *process.Process {
 	b.configure(t, "apache.conf", "KIND", mpm, "LISTEN", b.address, "UPSTREAM", upstream, "DIRECTIVES", b.directives)
-	b.launch(t, "/usr/sbin/apache2 -D FOREGROUND -d "+b.folder+" -f apache.conf", b.address)
+	return b.launch(t, "/usr/sbin/apache2 -D FOREGROUND -d "+b.folder+" -f apache.conf", b.address)
 }
 
-// launchBalancer passes TCP connections to random servers, and closes those that have been idle for too long.
-func (b *backend) launchBalancer(t *testing.T, idle time.Duration, upstreams []string) {
-	var lines []string
-	for n, address := range upstreams {
-		lines = append(lines, fmt.Sprintf("server app%d %s", n, address))
+// compile builds app.go as the program app.
+func (b *backend) compile(t *testing.T) {
+	build := exec.Command("go", "build", "-o", "app", "app.go")
+	build.Dir = b.folder
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v: %s", err, output)
 	}
-	b.configure(t, "haproxy.cfg",
-		"LISTEN", b.address, "IDLE", fmt.Sprint(idle.Milliseconds()), "SERVERS", strings.Join(lines, "\n  "))
-	b.launch(t, "/usr/sbin/haproxy -db -f haproxy.cfg", b.address)
 }
 
 func (b *backend) launch(t *testing.T, command, address string) *process.Process {

@@ -139,7 +139,7 @@ func describeRequests(t *testing.T, b *backend, s *side) tally {
 			header.Add(name, value)
 
 			switch name {
-			case "connection": // after a failure, the time decides which call tests the keep-alive again
+			case "connection": // the time decides whether calls share connections
 			case "traceparent":
 				parts := strings.Split(value, "-")
 				lines = append(lines, fmt.Sprintf("parent %s with flags %s", s.collector.nameOf(parts[2]), parts[3]))
@@ -147,9 +147,7 @@ func describeRequests(t *testing.T, b *backend, s *side) tally {
 				lines = append(lines, line)
 			}
 		}
-		if strings.HasSuffix(b.name, "-h2") { // net/http sends them in a random order
-			slices.Sort(lines)
-		}
+		slices.Sort(lines) // their order means nothing
 
 		if err := verifier.Verify([]byte(r.Body), header); err != nil && b.scheme != "grpc" {
 			t.Errorf("%s: %v", r.Path, err)

@@ -5,7 +5,6 @@ package handlers
 import (
 	"maps"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -60,7 +59,7 @@ var recipes = []recipe{
 	{"uvicorn", "Uvicorn", uvicornWith},
 	{"puma", "Puma", pumaWith},
 	{"go", "Go", goWith},
-	{"gunicorn", "Gunicorn, PHP's built-in server", func(t *testing.T, _ row) *website {
+	{"gunicorn", "Gunicorn, uWSGI, PHP's built-in server", func(t *testing.T, _ row) *website {
 		return nginxBefore(gunicorn)(t, manualRows(t)["nginx"])
 	}},
 }
@@ -169,12 +168,7 @@ func pumaWith(t *testing.T, r row) *website {
 func goWith(t *testing.T, r row) *website {
 	w := newWebsite(t, "http")
 	w.configure(t, "app.go", "// SERVER", r.lines(`^server\.`), "// HANDLER", r.lines(`w\.Header`))
-	build := exec.Command("go", "build", "-o", "app", "app.go")
-	build.Dir = w.folder
-	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v: %s", err, output)
-	}
-
+	w.compile(t)
 	w.launch(t, w.file("app")+" ADDRESS "+w.securePages(t), w.address)
 	return w
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,13 +14,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/skein-mesh/skein/tests/namespaces"
 	"github.com/skein-mesh/skein/tests/process"
 )
 
 const (
-	// renewal is the time within which busy calls get new connections, and a changed certificate applies.
-	renewal = 10 * time.Second
+	// renewal is the time within which busy calls get new connections, and a changed certificate applies. With HTTP/2,
+	// the first call after 10 s opens the successor.
+	renewal = 10*time.Second + 2*steady
 	// steady is the pause between busy calls, and calm one that only a warm connection outlasts.
 	steady, calm = 300 * time.Millisecond, 2 * time.Second
 )
@@ -160,83 +159,6 @@ func TestChangedCertificatesApplyWithinTenSeconds(t *testing.T) {
 
 		if reply := c.call(c.topic, "push", script{Peer: true}); succeeded(reply) {
 			t.Errorf("got %s over a connection that is no longer trusted", reply)
-		}
-	})
-}
-
-// outage is something that happens to the machine of a handler.
-type outage struct {
-	server
-
-	kind string
-	host int
-}
-
-func (o outage) String() string { return o.name + "/" + o.kind }
-
-// silenceOpenConnections lets only later connections through, as a balancer does whose server has vanished. So the
-// health checks still succeed.
-const silenceOpenConnections = `table inet vanish {
-	set later { type inet_service; flags dynamic; }
-	chain input {
-		type filter hook input priority 0;
-		tcp flags syn add @later { tcp sport } accept
-		tcp sport != @later drop
-	}
-}`
-
-func TestVanishedMachineIsNoticedOnAnIdleConnection(t *testing.T) {
-	t.Parallel()
-	const noticed = 4500 * time.Millisecond // 1.5 s until the probes begin, and 3 s for them
-	namespaces.Switch(t)
-
-	var outages []outage
-	for _, s := range keepers {
-		for _, kind := range []string{"silenced", "unplugged", "brief-during-a-call"} {
-			outages = append(outages, outage{s, kind, 10 + len(outages)})
-		}
-	}
-
-	sideBySide(t, outages, func(t *testing.T, o outage) {
-		machine, ip := fmt.Sprint("app", o.host), fmt.Sprint("10.99.0.", o.host)
-		namespaces.Connect(t, machine, ip)
-		b := o.install(t, ip)
-		app := b.launch(t, "ip netns exec "+machine+" "+o.command, ip+":80")
-		c := callerOf(t, b, ip+":80")
-		c.awaitWarmth()
-
-		// A link that is down would make the sender's kernel report an error, so the switch only stops forwarding.
-		unplug := func() { namespaces.IP(t, "link set "+machine+" nomaster") }
-		plug := func() { namespaces.IP(t, "link set "+machine+" master switch") }
-		switch o.kind {
-		case "silenced":
-			nft := exec.Command("ip", "netns", "exec", machine, "nft", silenceOpenConnections)
-			if output, err := nft.CombinedOutput(); err != nil {
-				t.Fatalf("nft: %v: %s", err, output)
-			}
-			c.rest(noticed)
-			c.expect("push", script{Peer: true})
-
-		case "unplugged": // a push during the outage waits for the restart, instead of being lost on the old connection
-			unplug()
-			app.Kill(t)
-			c.rest(noticed)
-			done := make(chan string)
-			go func() { done <- c.expect("push", script{Peer: true}) }()
-			<-time.After(time.Second)
-			plug()
-			b.launch(t, "ip netns exec "+machine+" "+o.command, ip+":80")
-			<-done
-
-		default:
-			c.rest(calm)
-			done := make(chan string)
-			go func() { done <- c.expect("push", script{Wait: 8, Peer: true}) }()
-			<-time.After(time.Second)
-			unplug()
-			<-time.After(noticed)
-			plug()
-			<-done
 		}
 	})
 }

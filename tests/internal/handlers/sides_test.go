@@ -106,9 +106,12 @@ func (how setup) startSide(t *testing.T, name, bin string, to routes) *side {
 		"SKEIN_HANDLER_HEADERS=X-Side: " + s.mark(),
 		"SKEIN_HANDLER_SECRET=" + secret,
 		"SKEIN_HANDLER_TLS_CA=" + to.trusted,
-		"SKEIN_HANDLER_MIN_CALLS=64",
+		"SKEIN_HANDLER_CALLS=64",
 		"SKEIN_OTLP_ENDPOINT=" + s.collector.url,
 		fmt.Sprint("SKEIN_TRACE_RATIO=", how.traceRatio),
+	}
+	if name == "released" {
+		env = append(env, "SKEIN_HANDLER_MIN_CALLS=64") // otherwise it would look for the limit itself
 	}
 
 	commands := [][]string{{

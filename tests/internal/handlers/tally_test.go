@@ -18,9 +18,10 @@ var varying = []*regexp.Regexp{
 	regexp.MustCompile(`(edge/)\w+/\d+`),
 	regexp.MustCompile(`(?i)((?:webhook.(?:id|timestamp|signature)|x.side|x.peer): )[^"]+`),
 	regexp.MustCompile(`(server_port="|server.port=int_value: ?)\d+`),
-	// net/http has another text on the connection that tests the keep-alive, and Node's last GOAWAY can get lost.
-	regexp.MustCompile(`(no response: )(?:net/http: Transport failed to read from server: )?EOF`),
-	regexp.MustCompile(`(no response:) (?:unexpected EOF|http2: server sent GOAWAY.*?NO_ERROR, debug=\\+"\\+")`),
+	// The clients have different texts for a broken connection, and Node's last GOAWAY can get lost.
+	regexp.MustCompile(`(no response: )(?:net/http: [^:]+: )?(?:net/http: )?`),
+	regexp.MustCompile(`(exceeded \d+ bytes)(?:; aborted)?`),
+	regexp.MustCompile(`(no response: )\*(?:unexpected EOF|http2: server sent GOAWAY.*?NO_ERROR, debug=\\+"\\+")`),
 	// A gRPC backend has the same deadline as the router, and either one can notice it first.
 	regexp.MustCompile(`(DeadlineExceeded: \\+")(?:context deadline exceeded|stream terminated by RST_STREAM.*?CANCEL)`),
 	regexp.MustCompile(`(: skein/)[^"]+`),

@@ -124,15 +124,11 @@ func attributes(all []*commonv1.KeyValue) string {
 	return strings.Join(pairs, " ")
 }
 
-var (
-	// ofCalls matches the series that joins and pushes change.
-	ofCalls = regexp.MustCompile(
-		`^skein_(edge|router)\w*(handler|call|push|join|publish|deliver|drop|message)|^rpc_.*Handler/`)
-	// counted matches those among them whose values do not depend on time.
-	counted = regexp.MustCompile(`^\w+_(total|count|in_flight|waiting)\b`)
-)
+// ofCalls matches the counters that joins and pushes change.
+var ofCalls = regexp.MustCompile(
+	`^skein_(edge|router)\w*(handler|call|push|join|publish|deliver|drop|message)\w*_total\b`)
 
-// metrics returns the series of calls. Those that depend on time have the value 0, so only their labels count.
+// metrics returns the counters of calls.
 func (s *side) metrics(t *testing.T) tally {
 	all := tally{}
 	for _, p := range s.processes {
@@ -149,9 +145,6 @@ func (s *side) metrics(t *testing.T) tally {
 			cut := strings.LastIndexByte(line, ' ')
 			value, err := strconv.ParseFloat(strings.TrimSpace(line[cut:]), 64)
 			must(t, err)
-			if !counted.MatchString(line) {
-				value = 0
-			}
 			all.add(line[:cut], int(value))
 		}
 	}

@@ -75,7 +75,6 @@ func (bs *backends) newBackend(target string) *backend {
 				Settings:    func() *webhook.Settings { return &routes().requests },
 				TLS:         deps.TLS,
 				Dial:        deps.Limiter.Dial,
-				Spare:       deps.Limiter.Spare,
 				MaxResponse: MaxResponse,
 				Log:         deps.Log.With("handler", shown),
 				Ignored: func(ctx context.Context, kind *callstream.Kind, body []byte) {

@@ -1,17 +1,25 @@
-// An app that agrees to each call, with and without TLS. The test replaces the comments in capitals.
+// An app that records each call and agrees, with and without TLS. The test replaces the comments in capitals.
 package main
 
 import (
+	"context"
+	"encoding/json"
 	"io"
 	"log"
 	"net/http"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 )
 
+var requests *os.File
+
 func handle(w http.ResponseWriter, r *http.Request) {
 	// HANDLER
-	io.Copy(io.Discard, r.Body)
+	body, _ := io.ReadAll(r.Body)
+	line, _ := json.Marshal(map[string]any{"headers": r.Header["X-Side"], "body": string(body)})
+	requests.Write(append(line, '\n'))
 	io.WriteString(w, `{"reply":{"status":"ok"}}`)
 }
 
@@ -22,6 +30,17 @@ func newServer(address string) *http.Server {
 }
 
 func main() {
-	go func() { log.Fatal(newServer(os.Args[2]).ListenAndServeTLS("cert.pem", "key.pem")) }()
-	log.Fatal(newServer(os.Args[1]).ListenAndServe())
+	var err error
+	if requests, err = os.OpenFile("requests", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
+		log.Fatal(err)
+	}
+	stopped, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+
+	plain, secure := newServer(os.Args[1]), newServer(os.Args[2])
+	go func() { log.Print(plain.ListenAndServe()) }()
+	go func() { log.Print(secure.ListenAndServeTLS("cert.pem", "key.pem")) }()
+
+	<-stopped.Done()
+	plain.Shutdown(context.Background())
+	secure.Shutdown(context.Background())
 }

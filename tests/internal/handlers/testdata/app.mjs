@@ -6,8 +6,8 @@ import https from "node:https"
 import { buffer } from "node:stream/consumers"
 import { setTimeout as sleep } from "node:timers/promises"
 
-// keeps is the keep-alive time in seconds. states is another time for the header Keep-Alive, or "nothing".
-const [protocol, address, keeps, states] = process.argv.slice(2)
+// keeps is the keep-alive time in seconds.
+const [protocol, address, keeps] = process.argv.slice(2)
 
 async function handle(request, response) {
   if (request.url.includes("/early/") && request.headers["content-length"] > 100_000) {
@@ -23,8 +23,6 @@ async function handle(request, response) {
   const call = JSON.parse(body)
   const script = call.payload ?? call.params ?? {}
   const connection = request.stream?.session ?? request.socket
-  if (states) response.setHeader("Connection", "keep-alive") // Node then adds no Keep-Alive
-  if (states && states !== "nothing") response.setHeader("Keep-Alive", `timeout=${states}`)
   if (script.hang) return
   if (script.wait) await sleep(script.wait * 1000)
   if (script.peer) {
@@ -46,6 +44,6 @@ const tls = { key: readFileSync("key.pem"), cert: readFileSync("cert.pem") }
 const create = { http: http.createServer, https: https.createServer, h2: http2.createSecureServer }[protocol]
 const [host, port] = address.split(":")
 const server = create(tls, (request, response) => handle(request, response).catch(console.error))
-if (keeps && protocol === "h2") server.setTimeout(keeps * 1000)
-else if (keeps) server.keepAliveTimeout = keeps * 1000
+if (keeps) server.keepAliveTimeout = keeps * 1000
+process.on("SIGTERM", () => server.close())
 server.listen(Number(port), host)

@@ -1,4 +1,4 @@
-"""The handler of app.mjs, for Gunicorn and Uvicorn."""
+"""The handler of app.mjs, for Gunicorn, uWSGI and Uvicorn."""
 
 import base64
 import contextlib

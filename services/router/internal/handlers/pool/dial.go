@@ -2,71 +2,125 @@ package pool
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
-	"log/slog"
+	"errors"
 	"net"
-	"net/http"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/services/router/internal/handlers/http1"
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/skein-mesh/skein/internal/rawio"
 )
 
-const (
-	// connectTime ends each of the handshakes of TCP and of TLS, which can continue after their call has ended.
-	connectTime = 5 * time.Second
-	// minSpare is how many descriptors must be left for clients and for the calls of other handlers.
-	minSpare = 64
-)
+// connectTime ends each of the handshakes of TCP and of TLS.
+const connectTime = 5 * time.Second
 
-// connect opens a connection, and gives it to the client for the protocol that the backend chooses.
-func (p *Pool) connect(ctx context.Context) (*conn, error) {
-	config, epoch := p.certificates()
-	transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: p.cfg.MaxHead}
-	secure := p.cfg.URL.Scheme == "https"
-	if secure {
-		config = transport.Clone().TLSClientConfig // Clone fills in the protocols that a transport offers
+var errNoStreams = errors.New("http2: the new connection accepts no requests")
+
+// addressOf returns the address to dial for a URL, and the value of the header Host.
+func addressOf(to *url.URL) (address, host string) {
+	host = strings.TrimSuffix(to.Host, ":")
+	if ascii, err := httpguts.PunycodeHostPort(host); err == nil { // otherwise the resolver reports the name
+		host = ascii
 	}
 
-	born := time.Now()
-	wire, err := http1.Config{
-		Dial: p.dial, TLS: config, HandshakeTime: connectTime, MaxHead: p.cfg.MaxHead,
-		Log: slog.Default(), // where the lines of a transport go
-	}.Connect(ctx, p.cfg.URL)
-	if err != nil {
-		return nil, err
+	name := (&url.URL{Host: host}).Hostname()
+	port := cmp.Or(to.Port(), map[string]string{"http": "80", "https": "443"}[to.Scheme])
+	if _, zone, hasZone := strings.Cut(name, "%"); hasZone { // an interface means nothing to another machine
+		host = strings.Replace(host, "%"+zone, "", 1)
 	}
-
-	c := &conn{wire: wire, multiplexed: wire.HTTP2(), born: born, handshake: time.Since(born), epoch: epoch}
-	if secure { // a proxy can complete the handshake of TCP long before the backend does
-		c.roundTrip = c.handshake
-	}
-	if p.direct && !c.multiplexed {
-		return c, nil
-	}
-
-	transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return wire.Stream(), nil }
-	transport.DialTLSContext = transport.DialContext
-	c.standard, err = transport.NewClientConn(ctx, p.cfg.URL.Scheme, http1.Address(p.cfg.URL))
-	if err != nil {
-		wire.Close()
-		return nil, err
-	}
-	return c, nil
+	return net.JoinHostPort(name, port), host
 }
 
-func (p *Pool) dial(ctx context.Context, network, address string) (net.Conn, error) {
+// dialForWaiting starts a dial for each waiting call that lacks one. With HTTP/2, they share one.
+func (p *Pool) dialForWaiting() {
+	needed := len(p.waiting)
+	if p.multiplexed {
+		needed = min(needed, 1)
+	}
+	for p.dials < needed {
+		p.dial(nil)
+	}
+}
+
+// dial opens a connection in the background. old is the connection of HTTP/2 that it replaces, or nil. That one ends
+// even if the dial fails, so that the next call reports the error.
+func (p *Pool) dial(old *conn) {
+	p.dials++
+	go func() {
+		c, err := p.connect()
+
+		p.mu.Lock()
+		defer p.unlock()
+
+		p.dials--
+		if old != nil && !old.retired {
+			p.retire(old)
+		}
+		if err == nil {
+			err = p.arrive(c)
+		}
+		for err != nil && len(p.waiting) > p.dials {
+			p.grant(lease{err: err})
+		}
+		p.dialForWaiting()
+	}()
+}
+
+// arrive passes a new connection to the waiting calls.
+//
+// One of HTTP/1.1 never waits for its first call. Gunicorn would give it a worker, nginx has another timeout for it,
+// and a Go server that stops leaves it open, but drops its first request.
+func (p *Pool) arrive(c *conn) error {
+	p.multiplexed = c.streams != nil
+	needed := len(p.waiting) > 0
+	successor := p.multiplexed && len(p.ready) == 0
+	if !needed && !successor {
+		p.retire(c)
+		return nil
+	}
+
+	c.opened = time.Now()
+	c.idleSince = c.opened
+	p.offer(c, c.opened)
+	if needed && c.calls == 0 {
+		return cmp.Or(p.open.Err(), errNoStreams)
+	}
+	return nil
+}
+
+func (p *Pool) connect() (*conn, error) {
+	config, epoch := p.certificates()
+	if !p.fast {
+		client, streams, err := p.connectStandard(config)
+		return &conn{client: client, streams: streams, epoch: epoch}, err
+	}
+
+	socket, err := p.dialTCP(p.open, "tcp", p.address)
+	if err != nil {
+		return nil, err
+	}
+	return &conn{client: newFastClient(socket, p.host, p.bodies), epoch: epoch}, nil
+}
+
+func (p *Pool) dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
-	if p.cfg.Dial == nil {
-		return new(net.Dialer).DialContext(ctx, network, address)
+
+	dial := p.cfg.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
 	}
-	return p.cfg.Dial(ctx, network, address)
+	return rawio.Dialer(dial)(ctx, network, address)
 }
 
-// certificates returns the current configuration of TLS, and the epoch of a connection that uses it. If it has changed,
-// the earlier connections come into doubt.
+// certificates returns the current configuration of TLS, and the epoch of a connection that uses it. A change begins
+// a new epoch, so it applies to all calls within renewTime.
 func (p *Pool) certificates() (_ *tls.Config, epoch int) {
 	var config *tls.Config
 	if p.cfg.TLS != nil && p.cfg.URL.Scheme == "https" {
@@ -76,7 +130,7 @@ func (p *Pool) certificates() (_ *tls.Config, epoch int) {
 	p.mu.Lock()
 	defer p.unlock()
 	if p.trusted != nil && config != nil && !sameCertificates(p.trusted, config) {
-		p.doubt(time.Now())
+		p.epoch++
 	}
 	p.trusted = config
 	return config.Clone(), p.epoch
@@ -87,40 +141,25 @@ func sameCertificates(a, b *tls.Config) bool {
 	return a.RootCAs.Equal(b.RootCAs) && slices.EqualFunc(a.Certificates, b.Certificates, sameChain)
 }
 
-// Check opens a connection and closes it again. It uses a descriptor of the reserve, because a router at its limit
-// must not report the backend as down.
+// Check opens a connection and closes it again. It bypasses [Config.Dial], because a router at its limit of file
+// descriptors must not report the backend as down.
 //
-// It must be called every few seconds, because it also ends the warm connections if the router's certificates have
-// changed, if new connections fail, or if descriptors are scarce.
+// It must be called every few seconds, because it also notices that the certificates of either side have changed.
 func (p *Pool) Check(ctx context.Context) error {
-	err := p.probe(ctx)
-	p.checked(err)
-	return err
-}
-
-func (p *Pool) checked(err error) {
-	scarce := p.cfg.Spare != nil && p.cfg.Spare() < minSpare
-	p.mu.Lock()
-	defer p.unlock()
-
-	now := time.Now()
-	p.scarce = scarce
-	if scarce || err != nil {
-		p.doubt(now)
-		p.forget(now)
-	}
-}
-
-func (p *Pool) probe(ctx context.Context) error {
 	dial := new(net.Dialer).DialContext
 	if p.cfg.URL.Scheme == "https" {
 		config, _ := p.certificates()
 		dial = (&tls.Dialer{Config: config}).DialContext
 	}
 
-	conn, err := dial(ctx, "tcp", http1.Address(p.cfg.URL))
-	if err == nil {
-		_ = conn.Close() // nothing was sent
+	socket, err := dial(ctx, "tcp", p.address)
+	if err != nil {
+		p.mu.Lock()
+		defer p.unlock()
+		p.epoch++
+		return err
 	}
-	return err
+
+	_ = socket.Close() // nothing was sent
+	return nil
 }

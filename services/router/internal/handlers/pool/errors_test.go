@@ -15,12 +15,11 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"github.com/skein-mesh/skein/internal/testkit"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/http1"
 )
 
 // peer is a connection of net/http, whose server the test plays.
 type peer struct {
-	conn   *conn
+	client *standardClient
 	server net.Conn
 	frames *http2.Framer
 	stream chan uint32 // gets each complete request of HTTP/2
@@ -48,7 +47,7 @@ func newPeer(t *testing.T, multiplexed bool) *peer {
 	if multiplexed {
 		p.frames.WriteSettings()
 	}
-	p.conn = &conn{standard: standard, multiplexed: multiplexed}
+	p.client = &standardClient{conn: standard, multiplexed: multiplexed, bodies: newBodyReader(maxBody)}
 	return p
 }
 
@@ -61,9 +60,8 @@ func (p *peer) readFrames(in *bufio.Reader) {
 	}
 }
 
-func (p *peer) post(t *testing.T) (http1.Outcome, error) {
-	req := http1.Request{URL: &url.URL{Scheme: "http", Host: "app.test"}, Header: http.Header{}, Body: []byte("{}")}
-	return p.conn.post(t.Context(), req, func(*http.Response) {})
+func (p *peer) post(t *testing.T) result {
+	return p.client.post(t.Context(), Request{URL: &url.URL{Scheme: "http", Host: "app.test"}, Body: []byte("{}")}, false)
 }
 
 func (p *peer) succeed(t *testing.T) {
@@ -74,7 +72,7 @@ func (p *peer) succeed(t *testing.T) {
 			StreamID: <-p.stream, BlockFragment: head.Bytes(), EndHeaders: true, EndStream: true,
 		})
 	}()
-	if _, err := p.post(t); err != nil {
+	if err := p.post(t).err; err != nil {
 		t.Error(err)
 	}
 }
@@ -133,9 +131,8 @@ func TestErrorsOfNetHTTPShowWhetherARequestWasProcessed(t *testing.T) {
 					}()
 				}
 
-				outcome, err := p.post(t)
-				if err == nil || (outcome == http1.Unsent) != c.unsent {
-					t.Errorf("got the outcome %d and the error %v, want unsent: %t", outcome, err, c.unsent)
+				if r := p.post(t); r.err == nil || r.unsent != c.unsent {
+					t.Errorf("got the error %v and unsent: %t, want unsent: %t", r.err, r.unsent, c.unsent)
 				}
 			})
 		})

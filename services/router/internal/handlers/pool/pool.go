@@ -1,28 +1,19 @@
-// Package pool has the connections of a router to one HTTP handler.
+// Package pool has the connections of a router to one HTTP handler, and sends each request at most once.
 //
-// A request that crosses the close of its connection fails, and nothing shows whether it was processed. The pool never
-// sends a request twice, so it gives a call an open connection only if it knows that the backend will still keep it.
-// Within that rule, it spares calls the handshakes: after a pause, and when it replaces a connection of HTTP/2.
-//
-// take.go gives calls their connections, and idle.go looks after those without a call. keepalive.go decides how long
-// they may be idle, from the evidence that witness.go collects, and renewal.go replaces them.
-// See docs/decisions/0055-warm-connections.md.
+// A request that crosses the close of its connection fails, and nothing shows whether it was processed. So reuse.go
+// allows only the pauses that all common servers allow, or that this server has stated. take.go gives calls their
+// connections, and dial.go opens them. fast.go speaks http:// with fasthttp, and standard.go https:// with net/http.
 package pool
 
 import (
 	"context"
 	"crypto/tls"
-	"errors"
-	"net/http"
 	"net/url"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/descriptors"
 	"github.com/skein-mesh/skein/internal/rawio"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/http1"
 )
 
 // Config configures the connections to one backend.
@@ -30,137 +21,131 @@ type Config struct {
 	URL     *url.URL
 	Dial    rawio.DialFunc     // opens the connections of calls; nil for TCP
 	TLS     func() *tls.Config // returns a new value with the current certificates; nil trusts those of the system
-	Calls   func() int         // returns the maximum number of concurrent calls, or 0 for no limit
-	Spare   func() int         // returns how many further connections Dial could open; nil for no limit
-	MaxHead int64              // bytes of a response before its body
+	MaxBody int64              // bytes of a response, after decompression
 }
 
-// Pool has the connections to one backend. All methods may be called concurrently.
-//
-// An open connection is in ready or a witness of proof, unless a call has it for itself.
+// Pool has the connections to one backend. It has no limit of its own, and opens at most one connection for each
+// concurrent call. All methods may be called concurrently.
 type Pool struct {
 	// Static after construction.
-	cfg    Config
-	direct bool // package http1 sends the requests of HTTP/1.1, instead of net/http
+	cfg       Config
+	address   string // for a dial
+	host      string // for the header Host
+	fast      bool   // requests use fasthttp
+	bodies    *bodyReader
+	open      context.Context // ends with Close
+	stopDials context.CancelFunc
 
-	mu      sync.Mutex // guards the fields below, and those of the connections and the calls
-	ready   []*conn    // can take a call, and the last one is preferred; with HTTP/2, they may have calls already
-	waiting []*waiter  // the oldest first
-	dialing []*waiter  // whose dials run, even if they no longer wait
-	active  int        // calls that have a connection, and are not detached
-	ended   []*conn    // unlock closes them
+	mu      sync.Mutex   // guards the fields below, and those of the connections
+	ready   []*conn      // idle connections, the latest last, and busy ones of HTTP/2
+	waiting []chan lease // calls without a connection, the oldest first; whoever removes one sends its lease
+	dials   int          // that are running
+	sweeper *time.Timer  // runs while ready has connections; otherwise nil
+	ended   []*conn      // unlock closes them
 
-	answered    int // open connections that have had a response
-	proof       proof
-	traffic     traffic
-	trims       trims
 	multiplexed bool        // the backend has chosen HTTP/2 for the latest connection
-	epoch       int         // connections of an earlier one are in doubt
+	shares      bool        // connections of HTTP/1.1 get further calls
+	aloneUntil  time.Time   // until then, shares stays false
+	epoch       int         // connections of an earlier one outlast no pause beyond idleTime
 	trusted     *tls.Config // the latest result of cfg.TLS
-	scarce      bool        // the latest check has found few spare descriptors, so only calls may have one
-	closed      bool
 }
 
-// New returns a pool without connections.
-func New(cfg Config) *Pool { return &Pool{cfg: cfg, direct: http1.Supported} }
-
-// Call is one request. Its methods may be called while [Pool.Send] runs.
-type Call struct {
-	connected atomic.Bool
-	pool      *Pool // set before connected
+// conn is one connection, and what the pool knows about it.
+type conn struct {
+	// Static after construction.
+	client  client
+	streams streams // nil without HTTP/2
+	opened  time.Time
+	epoch   int
 
 	// Guarded by the mutex of the pool.
-	conn    *conn
-	began   time.Time   // when it got the connection
-	reused  bool        // the connection was not opened for this call
-	alone   bool        // the connection ends with this call
-	counted bool        // in [Pool.active]
-	stall   *time.Timer // runs while it is unanswered on a new or warm connection; otherwise nil
+	calls     int           // that it has now
+	served    int           // calls that it has had, including those
+	idleSince time.Time     // valid without calls
+	stated    time.Duration // in the header Keep-Alive of its latest response; otherwise 0
+	renewing  bool          // its successor has been dialed
+	retired   bool          // it gets no further calls
 }
 
-// Connected reports whether the call has a connection, so that the backend may have its request.
-func (call *Call) Connected() bool { return call.connected.Load() }
+// client sends the requests of one connection.
+type client interface {
+	// check returns an error if a connection without a call has been closed, or has received bytes that the next call
+	// would take for its response. It does not wait.
+	check() error
+	// post sends a request once. With last, it asks the server to close the connection afterwards.
+	post(ctx context.Context, req Request, last bool) result
+	close()
+}
 
-// Detach keeps a connected call from counting against [Config.Calls]. Its connection may be the reason why it is
-// late, so that gets no further calls.
-func (call *Call) Detach() {
-	if !call.Connected() {
-		return
-	}
-
-	p := call.pool
-	p.mu.Lock()
-	defer p.unlock()
-	if call.counted {
-		p.retire(call.conn, time.Now())
-		p.uncount(call)
-	}
+// streams are the places for the concurrent calls of a connection with HTTP/2. A call uses up its reservation.
+type streams interface {
+	Reserve() error
+	Release()
 }
 
 // result is how a call has ended.
 type result struct {
-	outcome http1.Outcome
-	header  http.Header // of the response; nil without one
-	closes  bool        // the response has announced the end of its connection
-	failed  bool        // the backend is the reason why there is no response
-	stale   bool        // the connection had ended before the call
+	response Response
+	err      error         // why there is no response
+	unsent   bool          // the backend has certainly not processed the request
+	reusable bool          // a connection of HTTP/1.1 can have another call
+	stated   time.Duration // in the header Keep-Alive; otherwise 0
 }
 
-// Send sends a request at most once, and passes its response to read. Without a response, it returns an error and
-// whether the backend may have the request.
-func (p *Pool) Send(
-	ctx context.Context, call *Call, req http1.Request, read func(*http.Response),
-) (sent bool, _ error) {
-	call.pool = p
-	if err := p.acquire(ctx, call); err != nil {
-		return false, err
+// New returns a pool without connections.
+func New(cfg Config) *Pool {
+	p := &Pool{cfg: cfg, bodies: newBodyReader(cfg.MaxBody)}
+	p.address, p.host = addressOf(cfg.URL)
+	p.fast = cfg.URL.Scheme == "http" && rawio.Supported // fastClient checks its socket with rawio
+
+	p.open, p.stopDials = context.WithCancel(context.Background()) //nolint:forbidigo // a dial can serve several calls
+	return p
+}
+
+// Send sends a request at most once. Without a response, it returns an error, and whether the backend may have the
+// request. Ending ctx ends the call at once.
+func (p *Pool) Send(ctx context.Context, req Request) (_ Response, sent bool, _ error) {
+	l := p.acquire(ctx)
+	if l.err != nil {
+		return Response{}, false, l.err
 	}
-	call.connected.Store(true)
+	if req.Connected != nil {
+		req.Connected.Store(true)
+	}
 
-	var r result
-	var err error
-	req.Close = call.alone
-	r.outcome, err = call.conn.post(ctx, req, func(resp *http.Response) {
-		r.header, r.closes = resp.Header, resp.Close
-		read(resp)
-	})
-
-	r.failed = blamesBackend(ctx, err)
-	p.release(call, r)
-	return r.outcome != http1.Unsent, err
+	r := l.conn.client.post(ctx, req, l.last)
+	p.release(l.conn, r, ctx.Err() != nil)
+	return r.response, !r.unsent, r.err
 }
 
-// blamesBackend reports whether a call has failed for another reason than its own end, or a lack of descriptors.
-func blamesBackend(ctx context.Context, err error) bool {
-	return err != nil && ctx.Err() == nil && !errors.Is(err, descriptors.ErrLimit)
-}
-
-// Close ends the connections and the dials that no call needs. The others end with their calls.
+// Close ends the dials and the idle connections. The others end with their calls.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	defer p.unlock()
 
-	p.closed = true
-	for _, w := range p.dialing {
-		if !slices.Contains(p.waiting, w) {
-			w.stopDial()
-		}
-	}
-
-	now := time.Now()
-	for _, c := range slices.Concat(p.ready, p.proof.witnesses()) {
-		p.retire(c, now)
+	p.stopDials()
+	for _, c := range slices.Clone(p.ready) {
+		p.retire(c)
 	}
 }
 
-// unlock releases mu, and then closes the connections that have ended meanwhile.
+// retire gives a connection no further calls, and closes it unless it still has one.
+func (p *Pool) retire(c *conn) {
+	c.retired = true
+	remove(&p.ready, c)
+	if c.calls == 0 {
+		p.ended = append(p.ended, c)
+	}
+}
+
+// unlock releases mu, and then closes the connections that have ended meanwhile, because TLS can wait to say goodbye.
 func (p *Pool) unlock() {
 	ended := p.ended
 	p.ended = nil
 	p.mu.Unlock()
 
 	for _, c := range ended {
-		c.close()
+		c.client.close()
 	}
 }
 

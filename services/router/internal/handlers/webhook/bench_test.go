@@ -46,7 +46,7 @@ func BenchmarkPush(b *testing.B) {
 	}
 
 	push()
-	<-time.After(2 * time.Second) // until calls share connections
+	<-time.After(time.Second) // until calls share connections
 	b.ReportAllocs()
 	for b.Loop() {
 		push()

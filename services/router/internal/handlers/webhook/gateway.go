@@ -10,6 +10,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/internal/steps"
+	"github.com/skein-mesh/skein/services/router/internal/handlers/pool"
 )
 
 const (
@@ -26,13 +27,13 @@ type gatewayDetector struct {
 }
 
 // observe records a response. It logs each kind of suspicious rejection once in gatewayLogTime.
-func (g *gatewayDetector) observe(ctx context.Context, log *slog.Logger, resp *http.Response, body []byte) {
-	rejects := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
+func (g *gatewayDetector) observe(ctx context.Context, log *slog.Logger, resp pool.Response, body []byte) {
+	rejects := resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden
 	csrf := rejects && bytes.Contains(body, []byte("CSRF"))
 
 	switch {
 	case csrf, rejects && lacksOwnReason(resp, body):
-		text := fmt.Sprintf("status %d with %s", resp.StatusCode, summary(body))
+		text := fmt.Sprintf("status %d with %s", resp.Status, summary(body))
 		g.calls.Failed("no reason", func() string { return text })
 
 		if !g.lines.Allow(text, loglimit.Rule{Interval: gatewayLogTime, Keys: maxGatewayLines}) {
@@ -45,14 +46,14 @@ func (g *gatewayDetector) observe(ctx context.Context, log *slog.Logger, resp *h
 		log.WarnContext(ctx,
 			"handler rejected a call without a reason, which may come from a host check, a login or a gateway",
 			"response", text)
-	case rejects, resp.StatusCode/100 == 2:
+	case rejects, resp.Success():
 		g.calls.Worked("")
 	}
 }
 
 // lacksOwnReason reports whether a rejection has no reason that the application has written. The API Gateway of AWS
 // sends a reason in JSON too, so only its header reveals it.
-func lacksOwnReason(resp *http.Response, body []byte) bool {
+func lacksOwnReason(resp pool.Response, body []byte) bool {
 	return reason(body) == "" || resp.Header.Get("X-Amzn-Errortype") != ""
 }
 

@@ -2,11 +2,11 @@ package webhook
 
 import (
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/router/internal/handlers/pool"
 )
 
 // These tests fail if a release of Go changes what encoding/json accepts, or how it reports the rest.
@@ -40,7 +40,7 @@ func TestWhatEncodingJSONAccepts(t *testing.T) {
 
 func TestEncodingJSONRecognizesEachCut(t *testing.T) {
 	const whole = `{"a":[true,null,-1.5e3,"\u00e9é\n"],"b":{}}`
-	untilClose := &http.Response{ProtoMajor: 1, ContentLength: -1, Close: true}
+	untilClose := pool.Response{Unframed: true}
 	for end := range len(whole) + 1 {
 		if got, want := mayBeCut(untilClose, []byte(whole[:end])), end < len(whole); got != want {
 			t.Errorf("%s: got %t, want %t", whole[:end], got, want)

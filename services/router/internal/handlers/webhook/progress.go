@@ -7,8 +7,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/skein-mesh/skein/services/router/internal/handlers/pool"
 )
 
 // Progress lets a caller watch a call, and keep it open for longer than others. Its methods may be called
@@ -17,10 +15,10 @@ import (
 // The value that the caller holds describes the first attempt. Each later attempt has its own, so that the plain
 // fields are written only once, and can be read without a lock as soon as it is connected.
 type Progress struct {
-	call     pool.Call
-	detached atomic.Bool
-	retry    atomic.Pointer[Progress] // of the latest attempt after the first
-	path     string                   // set before call is connected
+	connected atomic.Bool
+	detached  atomic.Bool
+	retry     atomic.Pointer[Progress] // of the latest attempt after the first
+	path      string                   // set before connected
 }
 
 type progressKey struct{}
@@ -31,19 +29,20 @@ func WithProgress(ctx context.Context) (context.Context, *Progress) {
 	return context.WithValue(ctx, progressKey{}, p), p
 }
 
-// beginAttempt begins an attempt. It returns the progress that the caller watches, or else a new one.
-func beginAttempt(ctx context.Context, at endpoint) *Progress {
+// beginAttempt returns the flag that shows whether a new attempt is connected, or nil if nobody watches the call.
+func beginAttempt(ctx context.Context, at endpoint) *atomic.Bool {
 	p, watched := ctx.Value(progressKey{}).(*Progress)
-	if watched && p.path == "" {
+	switch {
+	case !watched:
+		return nil
+	case p.path == "":
 		p.path = at.path
-		return p
+		return &p.connected
 	}
 
 	attempt := &Progress{path: at.path}
-	if watched {
-		p.retry.Store(attempt)
-	}
-	return attempt
+	p.retry.Store(attempt)
+	return &attempt.connected
 }
 
 // isDetached reports whether nobody waits for the call any more, so that it needs no further attempt.
@@ -55,13 +54,11 @@ func isDetached(ctx context.Context) bool {
 func (p *Progress) latest() *Progress { return cmp.Or(p.retry.Load(), p) }
 
 // Connected reports whether the request has a connection, so that the backend may have it.
-func (p *Progress) Connected() bool { return p.latest().call.Connected() }
+func (p *Progress) Connected() bool { return p.latest().connected.Load() }
 
-// Detach keeps a connected call from counting against [Settings.Calls]. It returns the error that the call would
-// have if it ended now.
+// Detach prevents further attempts of a connected call. It returns the error that the call would have if it ended now.
 func (p *Progress) Detach() error {
 	p.detached.Store(true)
-	p.latest().call.Detach()
 	return tooLate(p.path)
 }
 

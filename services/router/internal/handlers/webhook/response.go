@@ -17,49 +17,38 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-)
 
-// Only a few calls read more than smallResponse bytes at the same time. Otherwise a backend
-// with endless responses would cost the maximum size for each concurrent call.
-const (
-	smallResponse  = 64 << 10
-	largeResponses = 8
+	"github.com/skein-mesh/skein/services/router/internal/handlers/pool"
 )
 
 // receive reads a response into a message, or returns the error that it means.
-func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, into proto.Message) error {
-	success := resp.StatusCode/100 == 2
-	body, err := io.ReadAll(io.LimitReader(resp.Body, smallResponse))
-	if err == nil && success && len(body) == smallResponse {
-		body, err = c.readLarge(ctx, io.MultiReader(bytes.NewReader(body), resp.Body))
-	}
-	size := int64(len(body))
-
-	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))) // PHP sends the byte order mark of a source file
+func (c *Conn) receive(ctx context.Context, at endpoint, resp pool.Response, into proto.Message) error {
+	success := resp.Success()
+	body := bytes.TrimSpace(bytes.TrimPrefix(resp.Body, []byte("\ufeff"))) // PHP sends the byte order mark of a source file
 	if !success || isPage(body) {
-		body = []byte(c.basicAuth().Hide(at.settings.Headers.Hide(string(body))))
+		body = []byte(c.basicAuth.Hide(at.settings.Headers.Hide(string(body))))
 	}
 	if decides(into) {
 		c.gateway.observe(ctx, c.cfg.Log, resp, body)
 	}
 
 	switch {
-	case at.Optional && resp.StatusCode == http.StatusNotFound:
+	case at.Optional && resp.Status == http.StatusNotFound:
 		return status.Errorf(codes.Unimplemented, "POST %s returned status 404", at.path)
 	case !success:
 		return failure(at, resp, body, decides(into))
-	case err != nil:
-		return interrupted(ctx, "POST "+at.path+": the response did not end", err)
-	case size > c.cfg.MaxResponse:
+	case resp.BodyErr != nil:
+		return interrupted(ctx, "POST "+at.path+": the response did not end", resp.BodyErr)
+	case int64(len(resp.Body)) > c.cfg.MaxResponse:
 		return InvalidError{"body", fmt.Sprintf("must be at most %d bytes", c.cfg.MaxResponse)}
 	case isPage(body):
 		return InvalidError{"body", fmt.Sprintf("must be JSON, but POST %s returned %s", at.path, summary(body))}
 	case !decides(into):
-		return c.acknowledge(ctx, at, resp.StatusCode, body)
+		return c.acknowledge(ctx, at, resp.Status, body)
 	case mayBeCut(resp, body):
 		return status.Errorf(codes.Unavailable, "POST %s: the response may be cut: it has neither Content-Length nor complete JSON; respond with {} or status 204", at.path)
-	case emptyForm(resp.StatusCode, body) != "":
-		return consent(at, resp.StatusCode, emptyForm(resp.StatusCode, body))
+	case emptyForm(resp.Status, body) != "":
+		return consent(at, resp.Status, emptyForm(resp.Status, body))
 	case !utf8.Valid(body):
 		return InvalidError{"body", "must be UTF-8"}
 	}
@@ -70,22 +59,10 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 // can only acknowledge them.
 func decides(resp proto.Message) bool { return resp.ProtoReflect().Descriptor().Fields().Len() > 0 }
 
-// readLarge reads up to one byte more than a response may have.
-func (c *Conn) readLarge(ctx context.Context, body io.Reader) ([]byte, error) {
-	select {
-	case c.largeReads <- struct{}{}:
-		defer func() { <-c.largeReads }()
-		return io.ReadAll(io.LimitReader(body, c.cfg.MaxResponse+1))
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
 // mayBeCut reports whether a body may have ended early. Without a length or chunks, the end of the
 // response looks like a failure of the connection, so only complete JSON proves it.
-func mayBeCut(resp *http.Response, body []byte) bool {
-	hasExplicitEnd := resp.ProtoMajor > 1 || resp.ContentLength >= 0 || len(resp.TransferEncoding) > 0
-	if hasExplicitEnd || !resp.Close {
+func mayBeCut(resp pool.Response, body []byte) bool {
+	if !resp.Unframed {
 		return false
 	}
 
@@ -95,12 +72,12 @@ func mayBeCut(resp *http.Response, body []byte) bool {
 
 // failure returns the status that a gRPC backend would use instead of an HTTP status. rejectable
 // is false for calls that decide nothing.
-func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) error {
+func failure(at endpoint, resp pool.Response, body []byte, rejectable bool) error {
 	code := codes.Internal
 	detail := summary(body)
 
 	// The statuses from 520 are Cloudflare's.
-	switch s := resp.StatusCode; {
+	switch s := resp.Status; {
 	case s == http.StatusUnauthorized && rejectable:
 		return status.Error(codes.Unauthenticated, reason(body))
 	case s == http.StatusForbidden && rejectable:
@@ -122,7 +99,7 @@ func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) err
 		detail = fmt.Sprintf("a redirect to %.100s; redirects are not followed, so %s", to, advice)
 	}
 
-	failed := status.Newf(code, "POST %s returned status %d with %s", at.path, resp.StatusCode, detail)
+	failed := status.Newf(code, "POST %s returned status %d with %s", at.path, resp.Status, detail)
 	return withRetryAfter(failed, resp.Header).Err()
 }
 

@@ -56,13 +56,14 @@ func TestPushesSurviveServersThatCloseWithoutNotice(t *testing.T) {
 		pause             time.Duration
 		lost, connections int64 // at most
 	}{
-		"keeps connections":           {&closer{idle: 2 * time.Second, requests: many}, 100 * time.Millisecond, 0, 35},
-		"closes after each response":  {&closer{idle: time.Minute, requests: 1}, 10 * time.Millisecond, 0, pushes},
-		"works after each response":   {&closer{idle: time.Minute, work: time.Second, requests: 1}, 10 * time.Millisecond, 0, pushes},
-		"closes after a second":       {&closer{idle: time.Second, requests: many}, time.Second + closeDelay/2, 0, pushes},
-		"closes after 100 ms":         {&closer{idle: 100 * time.Millisecond, requests: many}, 100*time.Millisecond + closeDelay/2, 0, pushes},
-		"closes after the third call": {&closer{idle: time.Minute, requests: 3}, 15 * time.Millisecond, 2, pushes},
-		"works longer than the proof": {&closer{idle: time.Minute, work: 3 * time.Second, requests: 1}, 100 * time.Millisecond, 3, pushes},
+		"keeps connections":          {&closer{idle: 2 * time.Second, requests: many}, 100 * time.Millisecond, 0, 20},
+		"closes after each response": {&closer{idle: time.Minute, requests: 1}, 10 * time.Millisecond, 0, pushes},
+		"works after each response":  {&closer{idle: time.Minute, work: 400 * time.Millisecond, requests: 1}, 10 * time.Millisecond, 0, pushes},
+		"closes after 100 ms":        {&closer{idle: 100 * time.Millisecond, requests: many}, 100*time.Millisecond + closeDelay/2, 0, pushes},
+
+		// These lose one push in ten minutes, and the first one runs for longer.
+		"closes after a second":         {&closer{idle: time.Second, requests: many}, time.Second + closeDelay/2, 2, pushes},
+		"works long after its response": {&closer{idle: time.Minute, work: 3 * time.Second, requests: 1}, 100 * time.Millisecond, 1, pushes},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -66,11 +65,10 @@ func decodeSecret(text string) []byte {
 	return key
 }
 
-// sign sets the headers of Standard Webhooks.
-func (s Secrets) sign(h http.Header, id string, now time.Time, body []byte) {
+// sign adds the headers of Standard Webhooks.
+func (s Secrets) sign(header fields, id string, now time.Time, body []byte) fields {
 	timestamp := strconv.FormatInt(now.Unix(), 10)
-	h["Webhook-Id"] = []string{id}
-	h["Webhook-Timestamp"] = []string{timestamp}
+	header = header.with("Webhook-Id", id).with("Webhook-Timestamp", timestamp)
 
 	var signatures []string
 	for _, key := range s {
@@ -80,6 +78,7 @@ func (s Secrets) sign(h http.Header, id string, now time.Time, body []byte) {
 		signatures = append(signatures, "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
 	}
 	if len(signatures) > 0 {
-		h["Webhook-Signature"] = []string{strings.Join(signatures, " ")}
+		header = header.with("Webhook-Signature", strings.Join(signatures, " "))
 	}
+	return header
 }

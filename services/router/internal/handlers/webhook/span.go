@@ -6,15 +6,13 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
-	"strings"
 
-	"go.opentelemetry.io/otel/propagation"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/telemetry"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/http1"
+	"github.com/skein-mesh/skein/services/router/internal/handlers/pool"
 )
 
 // attemptSpan is the span of one request, by OpenTelemetry's conventions for HTTP clients. It is nil
@@ -26,7 +24,7 @@ type attemptSpan struct {
 }
 
 // beginSpan makes a new span the parent in the header of req.
-func beginSpan(ctx context.Context, at endpoint, req *http1.Request) *attemptSpan {
+func beginSpan(ctx context.Context, at endpoint, req *pool.Request) *attemptSpan {
 	parent := trace.SpanFromContext(ctx)
 	if !parent.IsRecording() {
 		return nil
@@ -43,22 +41,17 @@ func beginSpan(ctx context.Context, at endpoint, req *http1.Request) *attemptSpa
 		span.SetAttributes(semconv.HTTPRequestResendCount(at.resent))
 	}
 
-	req.Header = req.Header.Clone() // the transport may still read that of the last attempt
-	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(req.Header))
+	req.Header = fields(req.Header).withTrace(ctx)
 	return &attemptSpan{Span: span}
 }
 
-func (s *attemptSpan) responded(resp *http.Response) {
+func (s *attemptSpan) responded(resp pool.Response) {
 	if s == nil {
 		return
 	}
 
-	s.status = resp.StatusCode
-	version := strings.TrimPrefix(resp.Proto, "HTTP/")
-	if resp.ProtoMajor > 1 {
-		version = strconv.Itoa(resp.ProtoMajor)
-	}
-	s.SetAttributes(semconv.HTTPResponseStatusCode(resp.StatusCode), semconv.NetworkProtocolVersion(version))
+	s.status = resp.Status
+	s.SetAttributes(semconv.HTTPResponseStatusCode(resp.Status), semconv.NetworkProtocolVersion(resp.Version))
 }
 
 func (s *attemptSpan) end(err error) {

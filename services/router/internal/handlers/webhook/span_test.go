@@ -80,12 +80,3 @@ func TestEachRequestHasASpan(t *testing.T) {
 		})
 	}
 }
-
-func TestSpanNamesHTTP2WithoutAMinorVersion(t *testing.T) {
-	recorder, ctx := spantest.New(t)
-	_, span := recorder.Tracer.Begin(ctx, "", "POST", trace.SpanKindClient)
-	attempt := &attemptSpan{Span: span}
-	attempt.responded(&http.Response{Proto: "HTTP/2.0", ProtoMajor: 2})
-	attempt.end(nil)
-	recorder.Expect(t, "POST, network.protocol.version=2")
-}

@@ -5,20 +5,11 @@ package webhook
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/tls"
-	"fmt"
 	"log/slog"
-	"maps"
-	"net/http"
 	"net/url"
-	"slices"
 	"strings"
-	"time"
-	"unicode"
 
-	"go.opentelemetry.io/otel/propagation"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -26,9 +17,6 @@ import (
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/rawio"
-	"github.com/skein-mesh/skein/pkg/version"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/http1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/pool"
 )
 
@@ -44,7 +32,6 @@ type Settings struct {
 type Config struct {
 	Settings    func() *Settings   // returns the current ones
 	Dial        rawio.DialFunc     // opens the connections of calls; nil for TCP
-	Spare       func() int         // returns how many further connections Dial could open; nil for no limit
 	TLS         func() *tls.Config // returns the current certificates; nil trusts the authorities of the system
 	MaxResponse int64              // bytes
 	Log         *slog.Logger
@@ -61,16 +48,15 @@ type endpoint struct {
 	resent   int // earlier attempts
 }
 
-// Conn calls one backend. All methods may be called concurrently: cfg, base and urls never change, and each of the
+// Conn calls one backend. All methods may be called concurrently: cfg, basicAuth and urls never change, and each of the
 // other fields synchronizes itself.
 type Conn struct {
-	cfg        Config
-	base       *url.URL
-	urls       map[string]*url.URL // by path, with and without a final slash
-	pool       *pool.Pool
-	retries    retries
-	largeReads chan struct{} // has an element for each large response that is being read
-	gateway    gatewayDetector
+	cfg       Config
+	basicAuth Headers
+	urls      map[string]*url.URL // by path, with and without a final slash
+	pool      *pool.Pool
+	retries   retries
+	gateway   gatewayDetector
 }
 
 // New returns a connection to the backend at an HTTP URL. It does not connect yet.
@@ -87,17 +73,8 @@ func New(base *url.URL, cfg Config) *Conn {
 		}
 	}
 
-	connections := pool.Config{
-		URL: base, Dial: cfg.Dial, Spare: cfg.Spare, TLS: cfg.TLS, MaxHead: smallResponse,
-		Calls: func() int { return cfg.Settings().Calls },
-	}
-	return &Conn{
-		cfg:        cfg,
-		base:       base,
-		urls:       urls,
-		pool:       pool.New(connections),
-		largeReads: make(chan struct{}, largeResponses),
-	}
+	connections := pool.New(pool.Config{URL: base, Dial: cfg.Dial, TLS: cfg.TLS, MaxBody: cfg.MaxResponse})
+	return &Conn{cfg: cfg, basicAuth: basicAuth(base.User), urls: urls, pool: connections}
 }
 
 // Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status, an [UnsentError] or
@@ -114,97 +91,31 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	if at.settings.FinalSlash {
 		at.path += "/"
 	}
-	body := encode(req.ProtoReflect())
-	header := c.header(ctx, at, req, body)
+	request := c.request(ctx, at, req)
 
 	return c.retries.do(ctx, !at.Repeatable, func() error {
 		if at.resent > 0 && isDetached(ctx) {
 			return tooLate(at.path)
 		}
 		defer func() { at.resent++ }()
-		return c.post(ctx, at, header, body, resp)
+		return c.post(ctx, at, request, resp)
 	})
-}
-
-//nolint:gochecknoglobals // constant values of headers
-var (
-	userAgent = []string{"skein/" + version.Version}
-	jsonType  = []string{"application/json"}
-)
-
-// header returns the header for all attempts of a call.
-func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body []byte) http.Header {
-	h := make(http.Header, 8)
-	h["User-Agent"] = userAgent
-	if connect, ok := req.(*handlerv1.ConnectRequest); ok {
-		addClientHeaders(h, connect.GetInfo())
-	}
-	h["Content-Type"] = jsonType
-	h["Accept"] = jsonType // otherwise Laravel and Rails redirect to their login page
-	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
-	maps.Copy(h, at.settings.Headers) // after the headers of the client, which must not replace these
-	maps.Copy(h, c.basicAuth())
-
-	// A durable call keeps its id when its sender repeats it, so that the backend can recognize the duplicate.
-	id := "msg_" + rand.Text()
-	if at.Durable {
-		id = fmt.Sprintf("msg_%.16x", sha256.Sum256(body))
-	}
-	at.settings.Secrets.sign(h, id, time.Now(), body)
-	return h
-}
-
-// basicAuth returns the header for the user and the password in the URL, or nil.
-func (c *Conn) basicAuth() Headers {
-	user := c.base.User
-	if user == nil {
-		return nil
-	}
-
-	h := http.Header{}
-	password, _ := user.Password()
-	(&http.Request{Header: h}).SetBasicAuth(user.Username(), password)
-	return Headers(h)
-}
-
-// addClientHeaders adds the chosen cookies and headers of a client, so that the session middleware of
-// the backend finds them. A value that HTTP does not allow is only in the body.
-func addClientHeaders(h http.Header, info *handlerv1.ConnectInfo) {
-	set := func(name, value string) {
-		if value != "" && !strings.ContainsFunc(value, unicode.IsControl) {
-			h.Set(name, value)
-		}
-	}
-	for name, value := range info.GetHeaders() {
-		set(name, value)
-	}
-
-	var pairs []string
-	for _, name := range slices.Sorted(maps.Keys(info.GetCookies())) {
-		pairs = append(pairs, name+"="+info.GetCookies()[name])
-	}
-	set("Cookie", strings.Join(pairs, "; "))
 }
 
 // post makes one attempt. It follows no redirects.
-func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body []byte, into proto.Message) error {
-	req := http1.Request{URL: c.urls[at.path], Header: header, Body: body}
-	if host := at.settings.Headers["Host"]; host != nil {
-		req.Host = host[0]
-	}
-
+func (c *Conn) post(ctx context.Context, at endpoint, req pool.Request, into proto.Message) error {
 	span := beginSpan(ctx, at, &req)
-	progress := beginAttempt(ctx, at)
-	var result error
-	sent, err := c.pool.Send(ctx, &progress.call, req, func(resp *http.Response) {
-		span.responded(resp)
-		result = c.receive(ctx, at, resp, into)
-	})
+	req.Connected = beginAttempt(ctx, at)
+
+	resp, sent, err := c.pool.Send(ctx, req)
 	if err != nil {
-		result = unanswered(ctx, at.path, sent, err)
+		err = unanswered(ctx, at.path, sent, err)
+	} else {
+		span.responded(resp)
+		err = c.receive(ctx, at, resp, into)
 	}
-	span.end(result)
-	return result
+	span.end(err)
+	return err
 }
 
 // NewStream implements [grpc.ClientConnInterface].
