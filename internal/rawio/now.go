@@ -32,3 +32,15 @@ func ReadNow(c net.Conn, p []byte) (int, error) {
 	}
 	return n, readErr
 }
+
+// HasUnread reports whether the kernel has bytes of a connection, or its end. It takes nothing, and another goroutine
+// may be waiting in Read. It accepts the same wrappers as [ReadNow], and returns false for a connection in memory.
+func HasUnread(c net.Conn) bool {
+	switch c := c.(type) {
+	case interface{ hasUnread() bool }:
+		return c.hasUnread()
+	case interface{ Unwrap() net.Conn }:
+		return HasUnread(c.Unwrap())
+	}
+	return false
+}

@@ -214,8 +214,8 @@ func TestAddressesOfURLs(t *testing.T) {
 }
 
 // overSockets runs a test with a server of net/http on the loopback interface.
-func overSockets(t *testing.T, handler http.HandlerFunc, test func(*testing.T, *Pool)) {
-	for _, protocol := range []string{"http", "https", "h2"} {
+func overSockets(t *testing.T, protocols string, handler http.HandlerFunc, test func(*testing.T, *Pool)) {
+	for protocol := range strings.FieldsSeq(protocols) {
 		t.Run(protocol, func(t *testing.T) {
 			server := httptest.NewUnstartedServer(handler)
 			server.EnableHTTP2 = protocol == "h2"
@@ -246,7 +246,7 @@ func TestConcurrentCallsGetTheirOwnResponses(t *testing.T) {
 		w.Write(body[:4])
 	}
 
-	overSockets(t, echo, func(t *testing.T, p *Pool) {
+	overSockets(t, "http https h2", echo, func(t *testing.T, p *Pool) {
 		var callers sync.WaitGroup
 		for caller := range 12 {
 			callers.Go(func() {
@@ -262,7 +262,7 @@ func TestConcurrentCallsGetTheirOwnResponses(t *testing.T) {
 
 func TestServerRejectsALargeRequestUnread(t *testing.T) {
 	reject := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusRequestEntityTooLarge) }
-	overSockets(t, reject, func(t *testing.T, p *Pool) {
+	overSockets(t, "http https h2", reject, func(t *testing.T, p *Pool) {
 		expect(t, <-send(t.Context(), p, strings.Repeat("x", 4<<20)), "413 ")
 	})
 }

@@ -5,30 +5,39 @@ import (
 	"context"
 	"crypto/tls"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"regexp"
 	"strings"
+
+	"github.com/skein-mesh/skein/internal/rawio"
 )
 
 // standardClient is a connection of net/http, with HTTP/1.1 or HTTP/2.
 type standardClient struct {
 	conn        *http.ClientConn
+	socket      net.Conn // below TLS
 	multiplexed bool
 	bodies      *bodyReader
+
+	answered bool // with HTTP/1.1, it has had a response; before that, TLS can still send its session tickets
 }
 
 // connectStandard opens a connection. It has streams if the backend chooses HTTP/2.
 func (p *Pool) connectStandard(config *tls.Config) (*standardClient, streams, error) {
+	c := &standardClient{bodies: p.bodies}
 	transport := &http.Transport{
-		DialContext:            p.dialTCP,
+		DialContext: func(ctx context.Context, network, address string) (_ net.Conn, err error) {
+			c.socket, err = p.dialTCP(ctx, network, address)
+			return c.socket, err
+		},
 		TLSClientConfig:        config,
 		TLSHandshakeTimeout:    connectTime,
 		ForceAttemptHTTP2:      true,
 		MaxResponseHeaderBytes: maxHead,
 	}
 
-	c := &standardClient{bodies: p.bodies}
 	ctx := httptrace.WithClientTrace(p.open, &httptrace.ClientTrace{
 		TLSHandshakeDone: func(state tls.ConnectionState, _ error) { c.multiplexed = state.NegotiatedProtocol == "h2" },
 	})
@@ -43,7 +52,13 @@ func (p *Pool) connectStandard(config *tls.Config) (*standardClient, streams, er
 
 func (c *standardClient) close() { _ = c.conn.Close() } // it has no call
 
-func (c *standardClient) check() error { return c.conn.Err() }
+// check also asks the kernel, because in a busy process, the goroutine that reads the connection can run much later.
+func (c *standardClient) check() error {
+	if c.answered && rawio.HasUnread(c.socket) {
+		return errClosedIdle
+	}
+	return c.conn.Err()
+}
 
 func (c *standardClient) post(ctx context.Context, req Request, last bool) result {
 	header := make(http.Header, len(req.Header)+2)
@@ -70,7 +85,10 @@ func (c *standardClient) post(ctx context.Context, req Request, last bool) resul
 
 	r := c.bodies.finish(ctx, fromStandard(resp))
 	_ = resp.Body.Close() // it was only read
-	r.reusable = r.reusable && !last && !c.multiplexed && c.conn.Available() > 0
+	if !c.multiplexed {
+		c.answered = true
+		r.reusable = r.reusable && !last && c.conn.Available() > 0
+	}
 	return r
 }
 
