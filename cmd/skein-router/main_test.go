@@ -15,7 +15,8 @@ func TestProgram(t *testing.T) { daemontest.Test(t, run) }
 func TestCheckReportsADeadHandlerAddressOnce(t *testing.T) {
 	for _, address := range []string{"tcp://chat:50051", "grpc://:50051", "grpcs://ada:secret@chat:50051"} {
 		file := filepath.Join(t.TempDir(), "skein.yaml")
-		config := fmt.Sprintf("namespaces: [{topics: 'room:*', join: handler, push: relay, handler: %q}]", address)
+		config := "handler_calls: 8\n" +
+			fmt.Sprintf("namespaces: [{topics: 'room:*', join: handler, push: relay, handler: %q}]", address)
 		if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 			t.Fatal(err)
 		}

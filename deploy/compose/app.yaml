@@ -12,6 +12,7 @@ x-rules: &rules
       join: handler
       push: handler
       handler: dns:///backend:50051
+      handler_calls: 8 # the requests that your backend serves at once, divided by the number of routers
       presence: {key: handler}
       history: {size: 1000}
 

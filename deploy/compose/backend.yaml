@@ -13,7 +13,7 @@
 
 x-namespaces: &namespaces
   SKEIN_NAMESPACES: |
-    - {topics: "room:*", join: handler, push: handler, handler: "dns:///backend:50051", presence: {key: handler}, history: {size: 1000}}
+    - {topics: "room:*", join: handler, push: handler, handler: "dns:///backend:50051", handler_calls: 8, presence: {key: handler}, history: {size: 1000}}
     - {topics: "demo:*", join: open, push: relay, history: {size: 1000}}
     - {topics: "presence:*", join: open, push: deny, presence: {key: params.user_id, meta: ["meta.*", online_at]}}
     - {topics: ["verify:*", "bench:*"], join: open, push: relay}

@@ -16,6 +16,7 @@ router:
   secrets: [skein-backend]
   settings:
     <<: *application
+    handler-calls: 8   # the requests that your app serves at once, divided by the number of routers
     api-keys:
       - {name: app, file: /etc/skein/secrets/skein-backend/api-key, scopes: [publish]}
     handler-secret: {secretKeyRef: {name: skein-backend, key: handler-secret}}   # also signs events

@@ -222,19 +222,20 @@ groups:
       # from your backend, so its pages stay fast. New clients wait for their channels, and some receive `overloaded` and try
       # again.
       #
-      # **Check.** The dashboard and `skein doctor` show the handler's capacity, its queue and its busiest tenants. Grafana has
+      # **Check.** The dashboard and `skein doctor` show the handler's open calls, its queue and its busiest tenants. Grafana has
       # the same figures over time.
       #
       # | you see | cause | fix |
       # |---|---|---|
       # | Mostly connects and joins wait, after a crash or a deployment. | Many clients return at once. | Wait: the queue ends by itself. [Calculate how long that takes](sizing.md#what-a-deployment-costs-your-backend). |
       # | One tenant or user makes most calls. | Its clients flood the handler. Others still get their turn. | Contact this tenant, or lower `pushes_per_second`. |
-      # | The capacity has fallen. | The backend has become slower, or has lost instances. | Look at its database and its latest change. |
-      # | The capacity equals `handler_calls`. | This ceiling of each router limits the calls, not your backend. | Raise it on routers, if the backend has idle workers. |
+      # | Calls take longer than usual. | The backend has become slower, or has lost instances. | Look at its database and its latest change. |
+      # | Your backend has idle workers. | `handler_calls` is too low. | [Raise it](reference/handler-calls.md#concurrency-limit) on the routers. |
+      # | Calls take longer the more of them are open, and doctor notes `handler-queues`. | `handler_calls` is too high, so calls queue inside your backend. | Lower it to your workers, divided by the number of routers. |
       #
       # **Fix.** If the load is normal, add workers to your backend, or let [tokens](tokens.md) decide about connects and joins.
-      # Tokens need no calls, so they also make deployments free for your backend. Except in the last case of the table, a
-      # higher `handler_calls` does not help, because routers find the capacity by themselves.
+      # Tokens need no calls, so they also make deployments free for your backend. Without idle workers, a
+      # higher `handler_calls` only moves the queue into your backend.
       - alert: SkeinHandlerSaturated
         expr: |
           max by (fleet, target) (avg_over_time(skein_router_handler_saturated[2m])) > 0.5

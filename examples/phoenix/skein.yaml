@@ -8,5 +8,6 @@ connect_handler: http://127.0.0.1:4110
 connect_cookies: [_shop_key] # only if connect/3 reads the session
 check_origin: ["http://localhost:4000"]
 
+handler_calls: 8 # the requests that your app serves at once, divided by the number of routers
 namespaces:
   - {topics: "product:*", join: handler, push: deny, handler: "http://127.0.0.1:4110"}

@@ -11,6 +11,7 @@ check_origin: ["http://127.0.0.1:8000", "http://localhost:8000"]
 events_handler: http://127.0.0.1:8000/skein
 events_topics: [] # only the events of users
 
+handler_calls: 8 # the requests that your app serves at once, divided by the number of routers
 namespaces:
   - topics: "inbox:{sub}" # new tickets; users can join only their own inbox
     push: deny

@@ -6,6 +6,7 @@ connect: handler
 connect_handler: 127.0.0.1:50051
 check_origin: ["http://127.0.0.1:8080", "http://localhost:8080"]
 
+handler_calls: 8 # the requests that your app serves at once, divided by the number of routers
 namespaces:
   - topics: chat
     join: open # for every user whom the connect handler has admitted

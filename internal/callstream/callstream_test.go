@@ -26,6 +26,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 )
 
 // router serves pushes with a function. The response repeats the ref as its assigns.
@@ -255,7 +256,8 @@ func TestCancellationReachesTheRouter(t *testing.T) {
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
-		w.expect(w.do(ctx, pushOf("1")), codes.Canceled, time.Second)
+		join := &Call{Method: Join.Method, Request: &handlerv1.JoinRequest{}, Response: &handlerv1.JoinResponse{}}
+		w.expect(w.do(ctx, join), codes.Canceled, time.Second)
 		if err := <-ended; !errors.Is(err, context.Canceled) {
 			t.Errorf("the router got %v", err)
 		}
@@ -444,17 +446,17 @@ func TestBadCallFailsAlone(t *testing.T) {
 	}
 }
 
-func TestRouterOwnsItsRequest(t *testing.T) {
+func TestRouterOwnsABinaryPayload(t *testing.T) {
 	eachCourier(t, func(t *testing.T, w *world) {
 		w.start(func(_ context.Context, c *Call, _ func()) error {
-			c.Request.(*handlerv1.PushRequest).Caller.User = "changed"
+			clear(c.Request.(*handlerv1.PushRequest).GetPayload().GetBinary())
 			return nil
 		})
-		call, caller := pushOf("1"), &handlerv1.Caller{User: "ann"}
-		call.Request.(*handlerv1.PushRequest).Caller = caller
+		call, data := pushOf("1"), []byte("bytes")
+		call.Request.(*handlerv1.PushRequest).Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: data}}
 		w.expect(w.do(t.Context(), call), codes.OK, 0)
-		if caller.GetUser() != "ann" {
-			t.Errorf("the edge now has the user %q", caller.GetUser())
+		if string(data) != "bytes" {
+			t.Errorf("the edge now has %q", data)
 		}
 	})
 }

@@ -84,7 +84,7 @@ func (o *outgoing) sendWhenAccepted() {
 // send uses a stream that the router has accepted.
 func (o *outgoing) send() {
 	o.span = o.client.instruments.Begin(o.ctx, o.Method, o.stream.address)
-	o.courier = o.stream.courier(o.kind)
+	o.courier = o.stream.courier(o.kind, o.Request)
 	request, err := o.courier.encode(o.Request)
 	if err != nil {
 		o.receive(failed(err, false)) // no other router would get it either
@@ -95,7 +95,7 @@ func (o *outgoing) send() {
 		Method: o.Method, Request: request,
 		Namespace: o.Namespace.Topics, HandlerDigest: []byte(o.Namespace.digest),
 		PushKey:  []byte(o.Key),
-		WaitedUs: o.Waited.Microseconds(), Behind: int64(o.Behind),
+		WaitedUs: o.Waited.Microseconds(),
 	}
 	propagation.TraceContext{}.Inject(o.span, carrier{m})
 	o.stream.start(o, m)

@@ -148,6 +148,7 @@ var (
 	HandlerRejectsAll = note("handler-rejects-all", notice, 0,
 		"reference/handler-calls.md#when-every-client-is-rejected")
 	HandlerQueues    = note("handler-queues", notice, 0, "skeinhandlersaturated")
+	HandlerWaits     = note("handler-waits", notice, 0, "skeinhandlersaturated").newSinceLastRelease()
 	HandlerSaturated = note("handler-saturated", notice, 0, "skeinhandlersaturated")
 	LimitReached     = note("limit-reached", notice, 0, "limits.md")
 

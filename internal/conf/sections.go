@@ -40,7 +40,7 @@ const tuning = `engine writer loops uplink-bytes edge-bytes peer-bytes buffer-by
 // oneServer lists the options in the --help of a process that runs alone.
 const oneServer = `namespaces config listen http grpc presence-grpc admin check-origin connect token-secrets token-keys
 	api-keys log-level demo sse supabase token-jwks token-issuer token-audience connect-cookies connect-handler events-handler
-	handler-secret database watch-config public-tls-* dashboard output help* version`
+	handler-calls handler-secret database watch-config public-tls-* dashboard output help* version`
 
 // inHelp reports whether --help shows an option. --help-all shows the others, too.
 func inHelp(option string, alone bool) bool {

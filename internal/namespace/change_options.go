@@ -53,6 +53,7 @@ var options = []optionRow{ //nolint:gochecknoglobals // a constant table
 	}},
 	{"presence.max-listed", nextUse},
 	{"timeout", nextUse},
+	{"handler-calls", nextUse},
 	{"history.size", nextUse},
 	{"history.ttl", nextUse},
 	{"history.bytes", nextUse},

@@ -60,6 +60,8 @@ type Namespace struct {
 	History  History       `conf:"history"`
 	Replay   int           `conf:"replay" usage:"number of messages from the history that every join receives, also from clients that do not resume; 1 sends the latest value"`
 
+	HandlerCalls int `conf:"handler-calls" usage:"maximum number of open calls of each router to the handler of this namespace, including the calls that other namespaces and options make to the same address; if omitted, the option handler_calls of the routers applies"`
+
 	ClientEvents []string `conf:"client-events" usage:"events that clients may push: names, or prefixes such as cursor:*; all events if omitted"`
 	Sender       string   `conf:"sender" usage:"field of each relayed payload that the edge sets to the user who pushed it, such as from; empty relays payloads unchanged"`
 	SkipHistory  []string `conf:"skip-history" usage:"events that the history does not store, such as typing: names, or prefixes with *"`
@@ -148,6 +150,8 @@ func (n *Namespace) Validate() error {
 	check(!needs || n.Handler != "", "handler: a gRPC target or a URL is required, because join, push or presence uses it")
 	undecided := n.Join == "" || n.Push == ""
 	check(needs || undecided || n.Handler == "", "handler: it is not used; set join or push to handler, or omit it")
+	check(n.HandlerCalls >= 0, "handler_calls: must be at least 1, got %d", n.HandlerCalls)
+	check(n.HandlerCalls == 0 || n.Handler != "", "handler_calls: the namespace has no handler; omit it")
 	check(n.Timeout > 0, "timeout: must be positive, got %s", n.Timeout)
 	check(!n.PushOnlyClients || n.Join != JoinOpen || n.Bound() || n.Dialect == DialectSupabase,
 		"push_only_clients: every client may read, because join is open; set join to token")

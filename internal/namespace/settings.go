@@ -37,7 +37,7 @@ func (s Settings) Validate() error {
 		}
 		p.Add(n.distinct(seen))
 	}
-	p.Add(s.supabaseOmission())
+	p.Add(s.supabaseOmission(), s.conflictingCalls())
 
 	if s.ConnectHandler != "" {
 		p.Add(checkTarget("connect-handler", s.ConnectHandler))
@@ -48,6 +48,23 @@ func (s Settings) Validate() error {
 		"tenant-claim: want the name of a claim or an assign, such as org_id or app_metadata.org, got %q", s.TenantClaim)
 	s.validateEvents(&p)
 	return p.Err()
+}
+
+// conflictingCalls returns an error if two namespaces state different limits for one handler, which has only one queue.
+func (s Settings) conflictingCalls() error {
+	first := map[string]Namespace{} // that states a limit, by its handler
+	for _, n := range s.Namespaces {
+		other, stated := first[n.Handler]
+		switch {
+		case n.HandlerCalls == 0 || !n.CallsHandler():
+		case !stated:
+			first[n.Handler] = n
+		case other.HandlerCalls != n.HandlerCalls:
+			return fmt.Errorf("namespace %q: handler_calls is %d, but namespace %q states %d for the same handler; "+
+				"they share one limit, so state it once", n.Topics, n.HandlerCalls, other.Topics, other.HandlerCalls)
+		}
+	}
+	return nil
 }
 
 // httpURL matches the URLs of handlers: credentials, a host, a port, and a path with a query.

@@ -24,7 +24,8 @@ import (
 // MaxLen is the maximum size of a key in bytes. A ref in a binary frame has at most 255.
 const MaxLen = 128
 
-// ErrPending accompanies the timeout of a repeated push if its handler is still working on it.
+// ErrPending accompanies the timeout of a push that a router has held back because of an earlier, slow call. It is safe
+// to ask the router again.
 var ErrPending = errors.New("the handler is still working on the push")
 
 // Parse reads the text of a ref. ok is false if the ref has no key. next is true if the push must

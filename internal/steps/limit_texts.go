@@ -74,9 +74,9 @@ var limits = [allLimits]struct { //nolint:gochecknoglobals // a constant table
 		fix:    "Check the network of the client. No option changes this time.",
 	},
 	EdgeCalls: {
-		name: "handler_calls", routine: true,
-		effect: "Calls wait in the edge, and fail if they exceed handler_wait_bytes or their timeout.",
-		fix:    "If the handler has spare capacity, raise handler_calls of the edges.",
+		name: "handler_wait_bytes", routine: true,
+		effect: "Calls wait in the edge, and fail if its queue is full, or if they wait for most of their timeout.",
+		fix:    "If the handler has spare capacity, raise handler_wait_bytes of the edges and the routers.",
 	},
 	PresenceList: {
 		name: "presence.max_listed",

@@ -123,10 +123,17 @@ func (c *callContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
+// pushMethod has spans, but no metric. It is by far the most frequent call, and the metrics of handlers at edges and
+// routers already have its durations.
+const pushMethod = "skein.handler.v1.ChannelHandler/Push"
+
 // Begin implements [CallRecorder].
 func (c *calls) Begin(ctx context.Context, method string, server net.Addr) context.Context {
 	name := strings.TrimPrefix(method, "/")
-	ctx, _ = c.tracer.Start(ctx, name, c.start...) //nolint:spancheck // End ends it
+	ctx, span := c.tracer.Start(ctx, name, c.start...) //nolint:spancheck // End ends it
+	if name == pushMethod && !span.IsRecording() {
+		return ctx //nolint:spancheck // it records nothing
+	}
 
 	ctx = &callContext{Context: ctx, series: series{method: name}}
 	c.noteServer(ctx, server)
@@ -172,7 +179,9 @@ func (c *calls) End(ctx context.Context, took time.Duration, err error) {
 		span.End()
 	}
 
-	c.duration.Record(ctx, took.Seconds(), c.labelsOf(*s)...)
+	if s.method != pushMethod {
+		c.duration.Record(ctx, took.Seconds(), c.labelsOf(*s)...)
+	}
 }
 
 // failed reports whether a code is an error of this side. A server does not count the faults of its caller.

@@ -43,7 +43,7 @@ func recordedCalls(t *testing.T, kind trace.SpanKind, instrument func(trace.Span
 			nil, &net.UnixAddr{Name: "memory"}, &net.TCPAddr{Port: 5001}, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 5001},
 			&net.TCPAddr{IP: net.IPv6loopback, Port: 5001}, &net.TCPAddr{IP: net.IPv6loopback, Port: 5001, Zone: "lo"},
 		} {
-			ctx := h.Begin(context.Background(), "/skein.handler.v1.ChannelHandler/Push", address)
+			ctx := h.Begin(context.Background(), "/skein.handler.v1.ChannelHandler/Join", address)
 			h.End(ctx, time.Second/4, status.Error(code, "a reason"))
 		}
 	}
@@ -74,5 +74,22 @@ func TestCallsLookLikeUnaryCalls(t *testing.T) {
 				t.Errorf("%v with %q: got\n%s\nwant\n%s", kind, names, strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}
 		}
+	}
+}
+
+func TestAPushHasASpanButNoMetric(t *testing.T) {
+	spans, reader := tracetest.NewSpanRecorder(), sdkmetric.NewManualReader()
+	h := Calls(trace.SpanKindClient, providers{
+		sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)),
+		sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)),
+	})
+	h.End(h.Begin(t.Context(), "/"+pushMethod, &net.TCPAddr{IP: net.IPv6loopback, Port: 5001}), time.Second, nil)
+
+	var all metricdata.ResourceMetrics
+	if err := reader.Collect(t.Context(), &all); err != nil || len(all.ScopeMetrics) > 0 {
+		t.Errorf("got the metrics %v and %v, want none", all.ScopeMetrics, err)
+	}
+	if got := spans.Ended(); len(got) != 1 || !slices.Contains(got[0].Attributes(), attribute.Int("server.port", 5001)) {
+		t.Errorf("got the spans %v, want one with its peer", got)
 	}
 }

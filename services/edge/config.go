@@ -76,8 +76,7 @@ type Sockets struct {
 
 	ProxyProtocol
 	admit.RefusalThrottle `reload:"true"`
-	HandlerCalls          int           `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls of this edge to the handler of one namespace"`
-	HandlerWaitBytes      conf.Size     `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the queue of calls to the handler of one namespace; further calls fail"`
+	HandlerWaitBytes      conf.Size     `conf:"handler-wait-bytes" reload:"true" usage:"memory for the handler calls of one namespace: this much for those at routers, of which each counts as at least 8 KiB, and as much for a queue; further calls fail"`
 	ReplayBytes           conf.Size     `conf:"replay-bytes" reload:"true" usage:"memory for missed messages that wait for slow clients, in all sockets together; above it, Skein reads them again when the client has room. 0 uses the default"`
 	TokenGrace            time.Duration `conf:"token-grace" reload:"true" usage:"time for a client to push a new token after its token expired; then the connection and the channels that need the token are closed"`
 	TokenVolatileClaims   []string      `conf:"token-volatile-claims" reload:"true" usage:"claims that may change in a renewed token without a new decision of the join or connect handler, beside exp, iat, nbf and jti; list those that your identity provider changes with every token, such as fva, if no handler uses them"`
@@ -135,7 +134,6 @@ func Default() Config {
 			RefusalThrottle:  admit.DefaultRefusalThrottle(),
 			Engine:           string(socket.Auto),
 			Writer:           string(socket.AutoWriter),
-			HandlerCalls:     callout.DefaultCalls,
 			HandlerWaitBytes: callout.DefaultWaitBytes,
 			ReplayBytes:      session.DefaultReplayBytes,
 			TokenGrace:       sessions.Grace,
@@ -304,7 +302,7 @@ func (c Config) draining() drain.Config {
 func (c Config) callouts() callout.Config {
 	return callout.Config{
 		Edge: c.ID, ConnectInfo: c.ConnectInfo, ConnectTimeout: c.ConnectTimeout,
-		Calls: c.HandlerCalls, WaitBytes: int(c.HandlerWaitBytes), TenantClaim: c.TenantClaim,
+		WaitBytes: int(c.HandlerWaitBytes), TenantClaim: c.TenantClaim,
 	}
 }
 

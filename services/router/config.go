@@ -49,8 +49,7 @@ type Limits struct {
 	SubscriberBytes  conf.Size `conf:"subscriber-bytes" usage:"maximum size of the queue of messages for each subscription of a backend; above it, the subscription is closed"`
 	BufferBytes      conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
 	HistoryMemory    conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this process; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container, and a quarter in skein serve"`
-	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls to each handler; set it to the workers of your app divided by the number of routers, so that a burst waits in Skein"`
-	HandlerMinCalls  int       `conf:"handler-min-calls" reload:"true" usage:"number of concurrent calls that each handler gets from this process whatever its capacity seems to be; for backends that scale by themselves and get bursts of slow calls. 0 leaves it to Skein"`
+	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of open calls to each handler: the requests that your app serves at once, divided by the number of routers. Further calls wait in Skein. It is required with a handler, unless a namespace states it for that handler; 0 states none"`
 	HandlerWaitBytes conf.Size `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the calls that wait for one handler; above it, the calls of the largest sender are refused"`
 }
 
@@ -64,7 +63,7 @@ func Default() Config {
 		Limits: Limits{
 			EdgeBytes: attach.DefaultQueueBytes, PeerBytes: peers.DefaultQueueBytes,
 			SubscriberBytes: defaultSubscriberBytes, BufferBytes: exchange.DefaultBufferBytes,
-			HandlerCalls: handlers.DefaultCalls, HandlerWaitBytes: handlers.DefaultWaitBytes,
+			HandlerWaitBytes: handlers.DefaultWaitBytes,
 		},
 	}
 }
@@ -124,10 +123,6 @@ func (l Limits) Validate() error {
 	}
 
 	p.Check(l.HandlerWaitBytes >= 0, "handler-wait-bytes: must be positive, got %d", l.HandlerWaitBytes)
-	p.Check(l.HandlerCalls >= 1, "handler-calls: must be at least 1, got %d", l.HandlerCalls)
-	if l.HandlerCalls >= 1 {
-		p.Check(l.HandlerMinCalls >= 0 && l.HandlerMinCalls <= l.HandlerCalls, "handler-min-calls: must be 0 to handler-calls (%d), got %d", l.HandlerCalls, l.HandlerMinCalls)
-	}
 	return p.Err()
 }
 

@@ -69,6 +69,7 @@ func inSecureFleet(t *testing.T, n int, secure func(t *testing.T) rpc.Security, 
 			t: t, registry: cluster.NewRegistry(), config: router.Default(),
 			listeners: map[string]*bufconn.Listener{}, conns: map[string][]net.Conn{},
 		}
+		f.config.HandlerCalls = 8
 		if secure != nil {
 			f.security = secure(t)
 		}

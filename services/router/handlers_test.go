@@ -67,11 +67,10 @@ func TestEveryRouterCallsTheHandler(t *testing.T) {
 
 func TestConfigOfHandlers(t *testing.T) {
 	cfg := router.Default()
-	cfg.HandlerCalls = 0
 	cfg.ConnectHandler = "chat"
 	cfg.Namespaces = append(cfg.Namespaces, cfg.Namespaces[0])
 	err := cfg.Validate()
-	for _, want := range []string{"handler-calls: must be at least 1, got 0", `connect-handler: "chat" has no port`, `"presence:*" is given twice`} {
+	for _, want := range []string{"handler-calls is missing", `connect-handler: "chat" has no port`, `"presence:*" is given twice`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in: %v", want, err)
 		}

@@ -42,6 +42,7 @@ func TestHandlersBehindTLS12(t *testing.T) {
 	for _, target := range []string{server.URL, server.Listener.Addr().String()} {
 		for _, ca := range []string{trusted, own.CA} {
 			cfg := Default()
+			cfg.HandlerCalls = 8
 			cfg.TLS, cfg.HandlerCA, cfg.ConnectHandler, cfg.ConnectTimeout = own, ca, target, time.Minute
 			proxy, err := Deps{Telemetry: telemetry.Nop()}.newProxy(cfg)
 			if err != nil {

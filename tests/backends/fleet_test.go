@@ -57,6 +57,7 @@ func newFleet(t *testing.T, routers int) *fleet {
 	f.key = key
 	config := fmt.Sprintf(`tls_cert: %[1]s/fleet.crt
 tls_key: %[1]s/fleet.key
+handler_calls: 1024
 tls_ca: %[1]s/ca.crt
 tls_server_name: skein.internal
 api_keys: [{name: driver, sha256: %[2]q, scopes: [publish, subscribe], topics: ["order:*", "news:*"]}]

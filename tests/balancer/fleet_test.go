@@ -54,7 +54,8 @@ func (p plan) start(t *testing.T) *fleet {
 	for i, own := range f.gossip {
 		a := process.Addresses(t, 2)
 		seeds := slices.DeleteFunc(slices.Clone(f.gossip), func(seed string) bool { return seed == own })
-		r := start(t, fmt.Sprintf("router-%d", i+1), "skein-router", a[1], append(member(a[0], own, a[1], seeds), p.routerFlags...))
+		args := append(member(a[0], own, a[1], seeds), "--handler-calls=1024")
+		r := start(t, fmt.Sprintf("router-%d", i+1), "skein-router", a[1], append(args, p.routerFlags...))
 		routers, f.routers = append(routers, r), append(f.routers, a[0])
 	}
 	for _, r := range routers {

@@ -53,7 +53,8 @@ func handledPushes(t *testing.T, c contender) slice {
 	if c.folder == "" {
 		return nil
 	}
-	const rules = openAPI + "handler_secret: [%s]\nnamespaces: [{topics: 'room:*', join: open, push: handler, handler: %q}]\n"
+	const rules = openAPI + "handler_secret: [%s]\nhandler_calls: 1024\n" +
+		"namespaces: [{topics: 'room:*', join: open, push: handler, handler: %q}]\n"
 	s := c.start(t, setup{config: fmt.Sprintf(rules, handlerSecret(), startEchoHandler(t))})
 	a := connect(t, population{Edges: s.listen, Sockets: sized(pushTopics), PerTopic: 1, Joins: 1, Concurrency: 64})
 	call := a.warmSenders(t, s)

@@ -45,7 +45,8 @@ func overloadedServer(t *testing.T, c contender) []figure {
 		fmt.Fprint(w, "{}")
 	}))
 	t.Cleanup(hanging.Close)
-	const rules = openAPI + "namespaces: [{topics: 'asked:*', join: open, push: handler, handler: %q}, " +
+	const rules = openAPI + "handler_calls: 1024\n" +
+		"namespaces: [{topics: 'asked:*', join: open, push: handler, handler: %q}, " +
 		"{topics: 'kept:*', join: open, push: relay, history: {size: 100}}, {topics: '*', join: open, push: relay}]\n"
 	// Skein takes GOMEMLIMIT for 80% of its memory.
 	s := c.serve(t, fmt.Sprintf(rules, hanging.URL), fmt.Sprint("GOMEMLIMIT=", megabytes*800_000))

@@ -107,9 +107,10 @@ func runStorm(t *testing.T, c contender) (s storm) {
 	defer stop()
 	const rules = openAPI + `connect: handler
 connect_handler: %[1]q
+handler_calls: %[2]d
 namespaces: [{topics: "room:*", join: handler, push: relay, handler: %[1]q}]
 `
-	fleet := c.start(t, setup{edges: 3, config: fmt.Sprintf(rules, app.URL)})
+	fleet := c.start(t, setup{edges: 3, config: fmt.Sprintf(rules, app.URL, workers)})
 
 	var back atomic.Int64
 	began := time.Now()

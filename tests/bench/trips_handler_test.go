@@ -143,6 +143,7 @@ func startHandlerWorld(t *testing.T, c contender, variant string) (*handlerWorld
 	const rules = openAPI + `connect: handler
 connect_handler: %[1]q
 handler_tls_ca: %[2]q
+handler_calls: 1024
 namespaces: [{topics: "guarded:*", join: handler, push: handler, handler: %[1]q}]
 `
 	w.address = c.serve(t, fmt.Sprintf(rules, target, files.CA)).listen[0]

@@ -39,6 +39,7 @@ const (
 // workloadRules are the namespaces of centrifugo.yaml for Skein.
 const workloadRules = `handler_secret: [%s]
 api_keys: [{name: bench, sha256: "%x", scopes: [publish]}]
+handler_calls: 1024
 namespaces:
   - {topics: "room:*", join: open, push: relay}
   - {topics: "asked:*", join: open, push: handler, handler: %q}

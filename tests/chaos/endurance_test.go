@@ -88,6 +88,7 @@ connect_handler: %[1]s
 events_handler: %[1]s
 events_grace: 1s
 events_topics: ["room:*"]
+handler_calls: 1024
 namespaces:
   - {topics: "room:*", join: open, push: relay, history: {size: 20}, replay: 5}
   - {topics: "presence:*", join: open, push: relay, presence: {key: params.user_id}}

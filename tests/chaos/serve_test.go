@@ -37,6 +37,7 @@ api_keys: []
 outbox_bytes: %dMiB
 drain_deadline: 20s
 drain_wait: 20s
+handler_calls: 1024
 namespaces:
   - {topics: "relayed:*", join: open, push: relay}
   - {topics: "kept:*", join: open, push: relay, history: {size: %d, bytes: 32MiB}}

@@ -103,6 +103,7 @@ async function compare(t, { topic, target, event }) {
 const configOf = (handler) => `
 connect: token
 token_secrets: [${keyFile}]
+handler_calls: 1024
 namespaces:
   - {topics: "kept:*", join: open, push: relay, history: {size: 10}}
   - {topics: "plain:*", join: open, push: relay}

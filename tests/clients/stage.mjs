@@ -16,7 +16,7 @@ connect: token
 token_keys: [${jwkFile}]
 token_leeway: 0s
 token_grace: 1s
-handler_min_calls: 1000 # scenarios share the handler, and one that holds a call must not delay the others
+handler_calls: 1000 # scenarios share the handler, and one that holds a call must not delay the others
 max_frame_size: ${maxFrame}
 max_fragmented_message_size: ${maxFrame}
 connect_handler: "${handler}"

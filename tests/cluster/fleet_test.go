@@ -272,6 +272,7 @@ func (c *fleet) addRouter(id string) *routerNode {
 	m, host, address := c.membership(id, cluster.RoleRouter, 5000)
 	cfg := router.Default()
 	cfg.Namespaces, cfg.BackendEvents = c.size.namespaces(), c.size.events
+	cfg.HandlerCalls = 1024
 	if c.size.redis != inMemory {
 		cfg.HistoryStore = "redis://" + c.size.redis
 	}

@@ -138,8 +138,8 @@ func limitsOfEdges() map[string]limitCase {
 		},
 		"replay_bytes":   {size: size{history: 200}, edge: func(cfg *edge.Config) { cfg.ReplayBytes = 1 }, reach: replay},
 		"replay timeout": {size: size{history: 200}, reach: replay},
-		"handler_calls": {
-			size: size{}.with(handled), edge: func(cfg *edge.Config) { cfg.HandlerCalls = 1 },
+		"handler_wait_bytes": {
+			size: size{}.with(handled), edge: func(cfg *edge.Config) { cfg.HandlerWaitBytes = 8 << 10 },
 			reach: func(c *fleet) {
 				server := grpc.NewServer(grpc.UnaryInterceptor(takesASecond))
 				handlerv1.RegisterChannelHandlerServer(server, &usher{})

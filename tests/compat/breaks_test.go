@@ -10,6 +10,19 @@ import "strings"
 // removedNames has the names that are gone, by their kind in [TestNamesStay].
 var removedNames = map[string][]string{
 	"routes": {"edge-3 GET /drain 403", "edge-4 GET /drain 403"}, // SIGTERM and skein drain start the same drain
+
+	"commands": {
+		"skein dev --handler-min-calls", "skein dev check --handler-min-calls",
+		"skein serve --handler-min-calls", "skein serve check --handler-min-calls",
+	},
+	"options": {
+		"skein-edge `--handler-calls` | `SKEIN_HANDLER_CALLS` | `handler_calls`",
+		"skein-router `--handler-min-calls` | `SKEIN_HANDLER_MIN_CALLS` | `handler_min_calls`",
+
+		// Both keep the option of routers, which their sections of the reference do not list.
+		"skein dev `--handler-calls` | `SKEIN_HANDLER_CALLS` | `handler_calls`",
+		"skein serve `--handler-calls` | `SKEIN_HANDLER_CALLS` | `handler_calls`",
+	},
 }
 
 // changedResponse reports whether two responses to a request of [httpRequests] differ on purpose.

@@ -40,7 +40,8 @@ func startFleet(t *testing.T, programs, config string, edgeFlags ...string) *fle
 	f.file, f.presence = file, address()
 	gossip := process.Addresses(t, 2)
 	for i := range gossip {
-		f.launch(t, programs, "router", "--grpc", f.grpc[i], "--http", f.http[i], "--gossip", gossip[i], "--join", gossip[1-i])
+		f.launch(t, programs, "router", "--grpc", f.grpc[i], "--http", f.http[i], "--gossip", gossip[i], "--join", gossip[1-i],
+			"--handler-calls", "64")
 	}
 	f.launch(t, programs, "presence", "--grpc", f.presence, "--gossip", address(), "--join", strings.Join(gossip, ","),
 		"--dashboard", f.dashboard)

@@ -104,7 +104,7 @@ func TestPipelineInAFolderOfInit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const history, handler = "history: {size: 1000}", `push: handler, handler: "dns:///backend:50051"`
+	const history, handler = "history: {size: 1000}", `push: handler, handler: "dns:///backend:50051", handler_calls: 8`
 	good := fmt.Sprintf(shopRules, history, handler, "")
 	with := func(option string) string { return fmt.Sprintf(shopRules, history, handler, option) }
 	write("docker", dockerWithCompose)

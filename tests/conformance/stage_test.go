@@ -40,7 +40,7 @@ func start(t *testing.T, edgeFlags ...string) *stage {
 	a := process.Addresses(t, 9)
 	router := process.New(t, "router", programs.Path("skein-router"), a[2],
 		"--id", "router-1", "--grpc", a[0], "--gossip", a[1], "--admin", a[2],
-		"--handler-min-calls", "128", // a case joins 100 topics at once, which a busy machine must not turn into an overload
+		"--handler-calls", "128", // a case joins 100 topics at once, which a busy machine must not turn into an overload
 		"--config", configure(t, "router.yaml", handler, "namespaces.yaml"))
 	router.Start(t)
 	presence := process.New(t, "presence", programs.Path("skein-presence"), a[5],

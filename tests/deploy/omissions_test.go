@@ -46,7 +46,7 @@ func rejection(t *testing.T, program, settings string) string {
 func TestChartRefusesTheOmissionsThatTheProgramsRefuse(t *testing.T) {
 	t.Parallel()
 	const jwks = `namespaces: [], token_jwks: "https://id.example/keys"`
-	const handler = `namespaces: [], connect_handler: "https://app.example/skein"`
+	const handler = `namespaces: [], handler_calls: 8, connect_handler: "https://app.example/skein"`
 	keys := "namespaces: [], token_secrets: " + process.Root() + "/deploy/compose/secrets/token.key"
 	publicKey := process.Root() + "/cmd/skein/internal/keys/testdata/test-keys-0.1.0/ES256.key.pub"
 

@@ -68,7 +68,8 @@ var samples = map[string][]any{
 	"text":     {"a: \"b\", 'c' # {{ ü }} <&>\\n\n  " + strings.Repeat("  long", 30), "off", "007", 12345678, "debug"},
 	"list":     {[]any{"https://a.example", "cn=a,ou=b", "[::1]:80", 12345678, "*"}, []any{"chat"}, []any{}, "a,b"},
 	"table": {
-		json.RawMessage(`[{"topics": "user:{sub}", "push": "handler", "handler": "http://app/?a=1&b=2", "history": {"size": 1000000}},
+		json.RawMessage(`[{"topics": "user:{sub}", "push": "handler", "handler": "http://app/?a=1&b=2", "handler_calls": 8,
+			"history": {"size": 1000000}},
 			{"topics": "*", "join": "open", "push": "deny"}]`),
 		json.RawMessage(`[{"name": "no", "file": "/key", "scopes": ["publish", "inspect"]}]`),
 		json.RawMessage(`[{"path": "/live", "check_origin": ["//a.example", "//b.example"], "compress": false}]`),

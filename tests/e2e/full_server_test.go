@@ -38,7 +38,7 @@ func TestFullServer(t *testing.T) {
 			ports := map[string]string{"listen": a[1], "http": a[2], "grpc": a[3]}
 			server := newProcess(t, "skein", "skein", a[0], "serve", "--admin", a[0], "--listen", a[1], "--http", a[2],
 				"--grpc", a[3], "--presence-grpc", "", "--dashboard", "", "--sse", "--loops", "1", process.OpenAPI,
-				"--namespaces", fmt.Sprintf(`[{topics: room, join: open, push: relay}, `+
+				"--handler-calls", "1024", "--namespaces", fmt.Sprintf(`[{topics: room, join: open, push: relay}, `+
 					`{topics: "app:*", join: handler, push: relay, handler: %q}]`, app.URL))
 			server.Descriptors(limit).Start(t)
 			client := dial(t, a[1])

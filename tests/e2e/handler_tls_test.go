@@ -64,8 +64,8 @@ func TestTLSForOneHandler(t *testing.T) {
 		t.Fatal(err)
 	}
 	namespaces := fmt.Sprintf(
-		`[{topics: orders, join: handler, push: relay, handler: "grpcs://%s"}, `+
-			`{topics: room, join: handler, push: relay, handler: "grpc://%s"}]`,
+		`[{topics: orders, join: handler, push: relay, handler_calls: 8, handler: "grpcs://%s"}, `+
+			`{topics: room, join: handler, push: relay, handler_calls: 8, handler: "grpc://%s"}]`,
 		serveWelcoming(t, grpc.Creds(secure)), serveWelcoming(t))
 	as := func(certificate string, args ...string) []string {
 		return append(args, "--tls-cert", certificate+".crt", "--tls-key", certificate+".key",

@@ -29,6 +29,7 @@ const anyPort = "127.0.0.1:0"
 func startHandled(t *testing.T, handlers map[string]string, edgeFlags ...string) *fleet {
 	t.Helper()
 	var text strings.Builder
+	text.WriteString("handler_calls: 1024\nhandler_end_at_timeout: true\n") // or each push waits for the one that hangs
 	text.WriteString("namespaces:\n  - {topics: 'plain:*', join: open, push: relay}\n")
 	for kind, address := range handlers {
 		for topics, join := range map[string]string{kind + ":*": "handler", kind + ":in:*": "open"} {
@@ -79,7 +80,7 @@ func TestFailingHandlersDoNotAffectOthers(t *testing.T) {
 	f := startHandled(t, map[string]string{
 		"slow": serveHandler(t, anyPort, stuck{}), "garbage": serveHandler(t, anyPort, &garbled{}), "down": down,
 		"good": serveHandler(t, anyPort, newHealthy()),
-	}, "--handler-calls", fmt.Sprint(pushedTopics/2))
+	}, "--handler-wait-bytes", fmt.Sprint(pushedTopics/2*8, "KiB"))
 	e := f.edges[0]
 	var slow, garbage, refused []*failingClient
 	for _, n := range []string{"1", "2", "3"} {

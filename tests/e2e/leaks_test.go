@@ -43,7 +43,7 @@ type secretUse struct{ args, env, file string }
 
 func secretUses() []secretUse {
 	const (
-		handler = "serve --connect handler --insecure"
+		handler = "serve --connect handler --handler-calls 8 --insecure"
 		oidc    = "serve --dashboard-url https://PEER --dashboard-oidc-issuer http://PEER --dashboard-oidc-client-id a " +
 			"--dashboard-oidc-scopes a=admin"
 	)

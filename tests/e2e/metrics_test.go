@@ -33,7 +33,7 @@ func TestMetricsForgetOnlyWhatHasGone(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "skein.yaml")
 	configure := func(kinds ...string) {
-		text := "namespaces:\n"
+		text := "handler_calls: 1024\nnamespaces:\n"
 		for _, kind := range kinds {
 			text += fmt.Sprintf("  - {topics: '%s:*', join: handler, push: relay, "+
 				"handler: %q, timeout: %s, history: {size: 1}}\n",

@@ -128,6 +128,7 @@ high_cpu: 0
 high_memory: 0
 api_keys:
   - {name: chat, sha256: %q, scopes: [publish]}
+handler_calls: 1024
 namespaces:
   - {topics: "verify:*", join: open, push: relay, history: {size: 1000}}
   - {topics: "staff:*", join: open, push: relay}

@@ -105,7 +105,7 @@ func startConnected(t *testing.T, fleet, secure bool) *connected {
 	} else {
 		app.Start()
 	}
-	ofRouter = append(ofRouter, "--history-store", store, "--bridge", store, "--site", "one",
+	ofRouter = append(ofRouter, "--history-store", store, "--bridge", store, "--site", "one", "--handler-calls", "64",
 		"--api-keys", fmt.Sprintf("[{name: test, sha256: %q, scopes: [admin]}]", hash))
 	rules := []string{"--namespaces", fmt.Sprintf(`[{topics: "room:*", join: open, push: relay, history: {size: 10}},
 		{topics: "web:*", join: handler, push: relay, handler: %q},

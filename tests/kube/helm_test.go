@@ -23,7 +23,7 @@ edge:
     drain-spread: 3s
     check-origin: ["https://a.example", "https://b.example"]
     namespaces: &rooms
-      - {topics: "room:*", join: handler, push: relay, handler: "http://app.default:8000/skein", history: {size: 1000}}
+      - {topics: "room:*", join: handler, push: relay, handler: "http://app.default:8000/skein", handler_calls: 8, history: {size: 1000}}
 router: {replicas: 2, settings: {http: ":5002", namespaces: *rooms}}
 `
 

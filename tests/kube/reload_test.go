@@ -20,7 +20,7 @@ const withTeams = `
 edge:
   settings: &rules
     namespaces:
-      - {topics: "room:*", join: handler, push: relay, handler: "http://app.default:8000/skein", history: {size: 1000}}
+      - {topics: "room:*", join: handler, push: relay, handler: "http://app.default:8000/skein", handler_calls: 8, history: {size: 1000}}
       - {topics: "team:*", join: %s, push: deny, handler: "http://app.default:8000/skein"}
 router: {settings: *rules}
 `

@@ -83,6 +83,7 @@ func startGRPCHandler(t *testing.T) string {
 func historyStore(t *testing.T, j jaeger) {
 	redis := redistest.Start(t)
 	f := startFleet(t, j.endpoint, configFile(t, fmt.Sprintf(`
+handler_calls: 1024
 namespaces:
   - {topics: "room:*", join: open, push: relay, history: {size: 10}}
   - {topics: "asked:*", history: {size: 10}, join: open, push: handler, handler: %q}
@@ -358,6 +359,7 @@ func openDashboard(t *testing.T, address string) browser {
 // idleFleet has health checks, an open dashboard and an operator, but only one message at the end.
 func idleFleet(t *testing.T, j jaeger) {
 	config := configFile(t, fmt.Sprintf(`
+handler_calls: 1024
 namespaces: [{topics: "*", history: {size: 10}, join: open, push: handler, handler: %q}]
 history_store: %s`, startGRPCHandler(t), redistest.Start(t).Address()))
 	f := startFleet(t, j.endpoint, config, "OTEL_TRACES_SAMPLER=always_on", "OTEL_SERVICE_NAME=idle",

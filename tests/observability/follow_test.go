@@ -102,6 +102,7 @@ namespaces:
   - {topics: "room:*", join: open, push: relay, history: {size: 10}, client_events: [hello]}
 bridge: %s
 connect: handler
+handler_calls: 1024
 connect_handler: %s
 `, redis, adasHandler(t))
 	f := startFleet(t, c.endpoint, configFile(t, rules+"site: one\nhistory_store: "+redis))

@@ -66,6 +66,7 @@ func startBackend(t *testing.T, otlp string) (config string) {
 	})
 	config = filepath.Join(t.TempDir(), "skein.yaml")
 	err = os.WriteFile(config, fmt.Appendf(nil, `
+handler_calls: 1024
 namespaces:
   - {topics: "asked:*", join: handler, push: handler, handler: "dns:///%s"}
   - {topics: "*", join: open, push: relay}

@@ -79,6 +79,7 @@ func TestUsedMetricsExist(t *testing.T) {
 	// The handler and Redis are unreachable. Failures are counted, too.
 	config := filepath.Join(t.TempDir(), "skein.yaml")
 	err := os.WriteFile(config, []byte(`
+handler_calls: 1024
 namespaces:
   - {topics: "ask:*", join: handler, push: relay, handler: "dns:///`+process.Addresses(t, 1)[0]+`"}
   - {topics: "*", join: open, push: relay}

@@ -29,7 +29,7 @@ func fleetWith(t *testing.T, processes ...string) (f doctor.Fleet) {
 		if strings.HasPrefix(line, "e") {
 			cfg, rules.Service, flags = &asEdge, "edge", append(flags, "--token-secrets=secret.key")
 		} else {
-			flags = append(flags, "--fleet-auth=none")
+			flags = append(flags, "--fleet-auth=none", "--handler-calls=8")
 		}
 		source := conf.Source{Args: flags, Getenv: func(string) string { return "" }, Draft: true}
 		if err := conf.Load(cfg, source); err != nil {

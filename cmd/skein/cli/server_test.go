@@ -17,7 +17,7 @@ func TestHelpOfOneProcessNeedsNoTermOfAFleet(t *testing.T) {
 		if terms.MatchString(help) {
 			t.Errorf("skein %s --help mentions %q", command, terms.FindAllString(help, -1))
 		}
-		for flag := range strings.FieldsSeq("namespaces connect connect-handler connect-cookies check-origin handler-secret help-all") {
+		for flag := range strings.FieldsSeq("namespaces connect connect-handler connect-cookies check-origin handler-calls handler-secret help-all") {
 			if !strings.Contains(help, "  --"+flag+" ") {
 				t.Errorf("skein %s --help lacks --%s", command, flag)
 			}

@@ -2,6 +2,7 @@
 watch_config: true
 log_level: info
 events_handler: http://app.default:8000/skein
+handler_calls: 8 # the requests that your app serves at once, divided by the number of routers
 namespaces:
   # Your app decides who may join a room, and what its members may send. If they only
   # receive, write push: deny.

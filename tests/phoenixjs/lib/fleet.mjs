@@ -106,6 +106,7 @@ export class Fleet {
   #config = [];
   #edgeFlags;
   #memberFlags;
+  #routerFlags;
   #dashboard;
   #http;
   #prefix;
@@ -114,6 +115,7 @@ export class Fleet {
     this.#sizes = { routers, presence, edges };
     this.#edgeFlags = edge;
     this.#memberFlags = member;
+    this.#routerFlags = /handler_calls/.test(config) ? [] : ["--handler-calls=1024"];
     this.#dashboard = dashboard;
     this.#http = http;
     this.#prefix = prefix;
@@ -134,7 +136,7 @@ export class Fleet {
     const gossip = await addresses(this.#sizes.routers);
     for (const [i, own] of gossip.entries()) {
       const [http] = this.#http ? await addresses(1) : [];
-      await this.#member(this.routers, `${this.#prefix}router-${i + 1}`, "skein-router", own, gossip.filter((seed) => seed !== own), [...this.#config, ...(http ? ["--http", http] : [])]);
+      await this.#member(this.routers, `${this.#prefix}router-${i + 1}`, "skein-router", own, gossip.filter((seed) => seed !== own), [...this.#config, ...this.#routerFlags, ...(http ? ["--http", http] : [])]);
       this.routers.at(-1).http = http;
     }
     await Promise.all(this.routers.map((router) => router.ready()));

@@ -48,7 +48,7 @@ async function serve(t, { namespace, routes, tokens, options }) {
   writeFileSync(`${home}/token.key`, secret);
   const login = tokens ? { connect: "token", token_secrets: [`${home}/token.key`] } : { connect: "handler", connect_handler: handler, connect_cookies: ["session"] };
   writeFileSync(`${home}/skein.yaml`, JSON.stringify({
-    ...login, check_origin: [origin], rejection_delay: "0s", api_keys: [], ...options,
+    ...login, check_origin: [origin], rejection_delay: "0s", api_keys: [], handler_calls: 32, ...options,
     namespaces: [{ topics: "room:*", join: "handler", push: "handler", handler, ...namespace }],
   }));
   const ports = ["--listen", listen, "--http", api, "--grpc", grpc, "--presence-grpc", presence, "--admin", admin, "--dashboard", dashboard];

@@ -35,6 +35,7 @@ const fleet = new Fleet({
   config: `
 connect: handler
 connect_handler: ${handler}
+handler_calls: 2
 tenant_claim: org
 namespaces:
   - {topics: "chat:*", join: open, push: handler, handler: "${handler}"}

@@ -32,6 +32,7 @@ after(() => backend.close());
 const config = `
 api_keys: []
 connect: open
+handler_calls: 32
 token_secrets: [${keyFile}]
 namespaces:
   - topics: "room:*"

@@ -60,7 +60,7 @@ var limits = map[cause][]string{ //nolint:gochecknoglobals // a constant table
 	{ofCloses, "payload"}:                  {"compress"},
 	{ofPushes, "push_denied"}:              {"namespaces", "push", "client_events"},
 	{ofPushes, "rate_limited"}:             {"pushes_per_second"},
-	{ofPushes, "overloaded"}:               {"max_pending_pushes", "handler_calls", "handler_wait_bytes", "uplink_bytes"},
+	{ofPushes, "overloaded"}:               {"max_pending_pushes", "handler_wait_bytes", "uplink_bytes"},
 }
 
 // optionBehind returns the options of the new group that cause a failure, or "" if it does not count. differing has the

@@ -45,10 +45,14 @@ const (
 	outputJSON  = "json"
 )
 
+// devHandlerCalls spares skein dev a number that only matters under load.
+const devHandlerCalls = 32
+
 // Default opens only the public port. It logs only warnings and errors, so that the banner stays visible.
 func Default() Config {
 	c := defaults(append([]namespace.Namespace{rooms()}, namespace.Default()...))
 	c.Demo = true
+	c.Router.HandlerCalls = devHandlerCalls
 	c.LogLevel = slog.LevelWarn
 	return c
 }

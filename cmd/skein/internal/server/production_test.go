@@ -53,7 +53,7 @@ type served struct {
 // serve starts skein serve with an API that needs no key.
 func serve(t *testing.T, text string) *served {
 	t.Helper()
-	return serveOnly(t, "api_keys: []\n"+text)
+	return serveOnly(t, "api_keys: []\nhandler_calls: 1024\n"+text)
 }
 
 // serveOnly starts skein serve with a file that has nothing but the text.
@@ -329,7 +329,7 @@ func TestCheckPrintsWarningsAndReadsFiles(t *testing.T) {
 		"namespaces: [{topics: a, join: open, push: relay, presence: {key: claims.sub}}]": "let a connect handler return",
 	} {
 		var out strings.Builder
-		src := source(t, text, "--api-keys=[]")
+		src := source(t, text, "--api-keys=[]", "--handler-calls=8")
 		src.Stderr = &out
 		f, err := read(DefaultProduction, src)
 		if err != nil {

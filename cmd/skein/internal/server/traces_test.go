@@ -93,7 +93,8 @@ func TestTracesShowWhatAClientHasWaitedFor(t *testing.T) {
 		fmt.Fprint(w, "{}")
 	}))
 	t.Cleanup(app.Close)
-	f := startChanging(t, tracing+fmt.Sprintf(`handler_calls: 1; check_origin: off; connect: handler; connect_handler: %s
+	f := startChanging(t, tracing+fmt.Sprintf(`handler_wait_bytes: 8KiB; check_origin: off; connect: handler
+connect_handler: %s
 namespaces: [{topics: "t:*", join: open, push: handler, handler: %[1]q, timeout: 1m}]`, app.URL))
 	s, err := f.connect("")
 	if err != nil {

@@ -61,7 +61,6 @@ edge:
   rejection_limit: true
   rejection_window: true
   rejection_delay: true
-  handler_calls: true
   handler_wait_bytes: true
   replay_bytes: true
   token_grace: true
@@ -146,7 +145,6 @@ router:
   buffer_bytes: false
   history_memory: false
   handler_calls: true
-  handler_min_calls: true
   handler_wait_bytes: true
   history_store: false
   history_wait: false

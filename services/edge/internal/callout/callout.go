@@ -43,16 +43,12 @@ type Config struct {
 	Incarnation    uint64        // incarnation of the edge
 	ConnectInfo    []string      // parts of an HTTP request that handlers receive; see [Parts]
 	ConnectTimeout time.Duration // timeout of calls about connections and origins
-	Calls          int           // maximum number of concurrent calls for each namespace
 	WaitBytes      int           // maximum size of the queue for each namespace, in bytes
 	TenantClaim    string        // names the tenant of a caller; may be empty
 }
 
-// Default limits.
-const (
-	DefaultCalls     = 512
-	DefaultWaitBytes = 16 << 20
-)
+// DefaultWaitBytes is the default of [Config.WaitBytes].
+const DefaultWaitBytes = 16 << 20
 
 // Validate reports all errors in c.
 func (c Config) Validate() error {
@@ -61,7 +57,6 @@ func (c Config) Validate() error {
 		p.Check(slices.Contains(Parts(), name), "connect-info: %q is none of %s", name, strings.Join(Parts(), ", "))
 	}
 	p.Check(c.ConnectTimeout > 0, "connect-timeout: must be positive, got %s", c.ConnectTimeout)
-	p.Check(c.Calls > 0, "handler-calls: must be positive, got %d", c.Calls)
 	p.Check(c.WaitBytes > 0, "handler-wait-bytes: must be positive, got %d", c.WaitBytes)
 	return p.Err()
 }
@@ -127,9 +122,8 @@ type Callout struct {
 	closed bool
 }
 
-// namespacePools contains the pools of one namespace. The jobs of waits only await the results of slow pushes, so
-// that a few of these do not take all places of the calls for a minute.
-type namespacePools struct{ calls, waits, leaves *pool }
+// namespacePools contains the pools of one namespace.
+type namespacePools struct{ calls, leaves *pool }
 
 // New returns a callout. cfg must be valid. Calls are possible before Run.
 func New(cfg Config, deps Deps) (*Callout, error) {
@@ -165,14 +159,13 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 // Follow makes c read its configuration from a value that can be replaced. Call it before the first call.
 func (c *Callout) Follow(cfg live.Value[Config]) { c.cfg = cfg }
 
-func (c *Callout) callLimits() (calls, room int) {
-	cfg := c.cfg()
-	return cfg.Calls, cfg.WaitBytes
-}
+// callMemory is the size of a small call that has left the queue, with its goroutine at the router, in bytes.
+const callMemory = 8 << 10
 
-func (c *Callout) waitLimits() (calls, room int) {
-	calls, room = c.callLimits()
-	return max(calls, DefaultCalls), room
+// callLimits passes on as many calls as fit into the memory. The others wait here, where they need far less of it.
+func (c *Callout) callLimits() (calls, room int) {
+	room = c.cfg().WaitBytes
+	return max(room/callMemory, 1), room
 }
 
 // Intervals and timeouts of Run.
@@ -216,7 +209,7 @@ func (c *Callout) Pending() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.pools {
-		n += s.calls.jobs() + s.waits.jobs() + s.leaves.jobs()
+		n += s.calls.jobs() + s.leaves.jobs()
 	}
 	return n
 }
@@ -231,7 +224,6 @@ func (c *Callout) close() {
 	c.histories.close()
 	for _, s := range c.pools {
 		s.calls.close()
-		s.waits.close()
 		s.leaves.close()
 	}
 }
@@ -244,7 +236,6 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 	if s == nil {
 		s = &namespacePools{
 			calls:  &pool{limits: c.callLimits, unfinished: &c.unfinished, closed: c.closed},
-			waits:  &pool{limits: c.waitLimits, unfinished: &c.unfinished, closed: c.closed},
 			leaves: c.newLeavePool(),
 		}
 		c.pools[ns.Topics] = s
@@ -278,16 +269,7 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 	call := &callstream.Call{Request: req, Response: resp, NonBlocking: c.inline}
 	call.Key = who.ScopedKey
 
-	o := c.spec(callstream.Push, ns, who)
-	if who.Pending {
-		o.pool = c.poolsOf(ns).waits
-	}
-	// Routers need some time to allow so many calls at once, which must not fail a push that no client repeats.
-	if who.Key == "" && c.cfg().Calls >= DefaultCalls {
-		o.patience += o.patience / 2
-	}
-
-	c.send(o, call, func(err error) {
+	c.send(c.spec(callstream.Push, ns, who), call, func(err error) {
 		if err != nil {
 			done(protocol.PushResponse{}, err)
 			return

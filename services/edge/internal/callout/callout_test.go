@@ -209,7 +209,7 @@ func TestCallWaitsForTheFirstRouter(t *testing.T) {
 
 func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 	cfg := defaults()
-	cfg.Calls, cfg.WaitBytes = 4, 5*(overhead+100)
+	cfg.WaitBytes = 4 * callMemory
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		w.serve("a", &router{before: func(ctx context.Context, topic string) error {
 			if strings.HasPrefix(topic, "stuck:") {
@@ -218,10 +218,11 @@ func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 			return nil
 		}})
 		var waiting []<-chan result[protocol.PushResponse]
+		event := strings.Repeat("e", cfg.WaitBytes/5-overhead-100)
 		for range 9 { // four in progress, five in the queue
-			waiting = append(waiting, w.push(room("stuck:*"), "stuck:1", "e"))
+			waiting = append(waiting, w.push(room("stuck:*"), "stuck:1", event))
 		}
-		expect(t, w.push(room("stuck:*"), "stuck:1", "e"), channel.ErrOverloaded, 0)
+		expect(t, w.push(room("stuck:*"), "stuck:1", event), channel.ErrOverloaded, 0)
 		for range 10 {
 			expect(t, w.push(room("fast:*"), "fast:1", "e"), nil, 0)
 			expect(t, w.join(room("fast:*"), "fast:1"), nil, 0)
@@ -242,47 +243,23 @@ func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 	})
 }
 
-// Four rounds of 450 ms fit into the timeout of 2 s, but the router holds the first one back.
-func TestWaitsForSlowPushesTakeNoPlaceOfTheCalls(t *testing.T) {
-	cfg := defaults()
-	cfg.Calls = 2
-	inWorld(t, cfg, func(t *testing.T, w *world) {
-		w.serve("r1", &router{before: func(ctx context.Context, topic string) error {
-			if topic == "room:slow" {
-				return stuck(ctx, topic)
-			}
-			return nil
-		}})
-		ns, slow := room("room:*"), protocol.Caller{Topic: "room:slow", Key: "k", Pending: true}
-		for range 3 {
-			w.Push(ns, slow, "m", "1", protocol.Payload{Data: []byte("{}")}, func(protocol.PushResponse, error) {})
-		}
-		expect(t, w.push(ns, "room:1", "m"), nil, 0)
-		if n := w.Pending(); n < 3 {
-			t.Errorf("a stop would wait for %d calls", n)
-		}
-	})
-}
-
-func TestABurstOutlastsTheRampOfItsRouter(t *testing.T) {
+func TestABurstPassesAtOnceIfItFitsIntoTheMemory(t *testing.T) {
 	inWorld(t, defaults(), func(t *testing.T, w *world) {
-		const ramp, work = 800 * time.Millisecond, 450 * time.Millisecond
-		ramped := time.Now().Add(ramp)
 		w.serve("a", &router{before: func(context.Context, string) error {
-			time.Sleep(max(time.Until(ramped), 0) + work) // virtual time
+			time.Sleep(time.Second) // virtual time
 			return nil
 		}})
 		var last <-chan result[protocol.PushResponse]
-		for range 4 * DefaultCalls {
+		for range DefaultWaitBytes / callMemory {
 			last = w.push(room("room:*"), "room:1", "e")
 		}
-		expect(t, last, nil, ramp+4*work)
+		expect(t, last, nil, time.Second)
 	})
 }
 
 func TestQueuedCallsKeepTheirOrder(t *testing.T) {
 	cfg := defaults()
-	cfg.Calls = 1
+	cfg.WaitBytes = oneCall
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		owner := w.serve("a", &router{before: func(context.Context, string) error {
 			time.Sleep(time.Millisecond) // virtual time
@@ -329,7 +306,7 @@ func TestConnectionsToRemovedRoutersAreClosed(t *testing.T) {
 
 func TestStopCompletesAllCalls(t *testing.T) {
 	cfg := defaults()
-	cfg.Calls = 1
+	cfg.WaitBytes = oneCall
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		owner := w.serve("a", &router{before: func(ctx context.Context, topic string) error {
 			if strings.HasPrefix(topic, "stuck:") {

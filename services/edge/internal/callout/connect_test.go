@@ -91,7 +91,7 @@ func TestHandlersReceiveOnlyConfiguredParts(t *testing.T) {
 
 func TestConnectTimeout(t *testing.T) {
 	cfg := defaults()
-	cfg.ConnectTimeout, cfg.Calls = time.Second, 1
+	cfg.ConnectTimeout, cfg.WaitBytes = time.Second, oneCall
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		w.serve("a", &router{before: stuck})
 		began := time.Now()
@@ -159,7 +159,7 @@ func TestValidate(t *testing.T) {
 		t.Error(err)
 	}
 	err := Config{ConnectInfo: []string{"cookies"}}.Validate()
-	for _, want := range []string{`connect-info: "cookies" is none of peer_data, `, "connect-timeout: ", "handler-calls: ", "handler-wait-bytes: "} {
+	for _, want := range []string{`connect-info: "cookies" is none of peer_data, `, "connect-timeout: ", "handler-wait-bytes: "} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in: %v", want, err)
 		}

@@ -131,10 +131,13 @@ type world struct {
 	servers   map[string]*grpc.Server
 }
 
+// oneCall is the largest [Config.WaitBytes] that passes on one call at a time.
+const oneCall = 2*callMemory - 1
+
 func defaults() Config {
 	return Config{
 		Edge: "e1", Incarnation: 35, ConnectInfo: Parts(), ConnectTimeout: namespace.DefaultTimeout,
-		Calls: DefaultCalls, WaitBytes: DefaultWaitBytes,
+		WaitBytes: DefaultWaitBytes,
 	}
 }
 

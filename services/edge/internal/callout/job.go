@@ -62,7 +62,7 @@ func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 // tracedWait returns the trace of a call of a handler that has to wait in the queue, and otherwise nil.
 func (c *Callout) tracedWait(o callSpec) context.Context {
 	switch {
-	case o.trace == nil && o.ctx == nil, o.pool == c.histories, o.pool.jobs() < c.cfg().Calls:
+	case o.trace == nil && o.ctx == nil, o.pool == c.histories, !o.pool.full():
 		return nil
 	case o.ctx != nil:
 		return o.ctx
@@ -109,9 +109,6 @@ func (j *job) begin() {
 
 	if !j.Outlives {
 		j.call.Waited = waited
-	}
-	if waiting := j.pool.jobs() - j.callout.cfg().Calls; waiting > 0 {
-		j.call.Behind = waiting / max(len(j.callout.routers.source.Routers()), 1)
 	}
 	j.attempt()
 }

@@ -52,7 +52,7 @@ func TestJoinsAndLargeResponsesDelayNoOtherResult(t *testing.T) {
 
 func TestAQueueOfFailingCallsNeedsNoDeepStack(t *testing.T) {
 	cfg := defaults()
-	cfg.Calls = 1
+	cfg.WaitBytes = oneCall
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		w.serve("a", &router{before: stuck})
 		ns, deepest := room("room:*"), 0

@@ -14,7 +14,8 @@ import (
 // their network together, and no client waits for them. So their queue is longer than that
 // of joins and pushes, and they leave most of the backend to these.
 const (
-	leaveShare    = 4  // divides [Config.Calls], and multiplies [Config.WaitBytes]
+	leaveShare    = 16 // divides the calls in progress
+	leaveRoom     = 4  // multiplies [Config.WaitBytes]
 	minLeaveCalls = 16 // concurrent calls
 	maxLeaveWait  = 5 * time.Minute
 	leavePause    = 200 * time.Millisecond // before a call is repeated
@@ -24,7 +25,7 @@ const (
 func (c *Callout) newLeavePool() *pool {
 	return &pool{unfinished: &c.unfinished, closed: c.closed, limits: func() (int, int) {
 		calls, room := c.callLimits()
-		return max(calls/leaveShare, minLeaveCalls), room * leaveShare
+		return max(calls/leaveShare, minLeaveCalls), room * leaveRoom
 	}}
 }
 

@@ -69,7 +69,7 @@ func TestOverloadedLeaveIsRepeated(t *testing.T) {
 
 func TestLostLeavesAreBoundedAndLogged(t *testing.T) {
 	cfg := defaults()
-	cfg.Calls, cfg.WaitBytes = 1, 256<<10
+	cfg.WaitBytes = 256 << 10
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		w.serve("a", &router{before: stuck})
 		size := overhead + proto.Size(&handlerv1.LeaveRequest{Caller: w.caller(protocol.Caller{Topic: "room:1"}), Reason: reasonOf(protocol.LeftClosed)})

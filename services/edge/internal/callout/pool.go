@@ -16,6 +16,9 @@ const (
 	maxRetry = time.Minute
 )
 
+// retryStep is the fewest queued jobs that add minRetry to that time.
+const retryStep = 512
+
 // pool runs a limited number of jobs at the same time. The remaining jobs wait for their turn. It starts and
 // refuses jobs outside its lock, in the goroutine that has caused this.
 type pool struct {
@@ -135,7 +138,7 @@ func (l *pool) unlockAndRefuse(refused []*job) {
 	}
 
 	limit, _ := l.limits()
-	after := minRetry * time.Duration(1+l.waiting.Len()/max(limit, DefaultCalls))
+	after := minRetry * time.Duration(1+l.waiting.Len()/max(limit, retryStep))
 	l.mu.Unlock()
 
 	for _, j := range refused {
@@ -160,6 +163,12 @@ func (l *pool) jobs() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.working + l.waiting.Len()
+}
+
+// full reports whether another job would have to wait.
+func (l *pool) full() bool {
+	limit, _ := l.limits()
+	return l.jobs() >= limit
 }
 
 // close rejects new jobs. Queued jobs still run.

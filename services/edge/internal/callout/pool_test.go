@@ -31,7 +31,7 @@ func TestRefusalsNameATime(t *testing.T) {
 
 func TestAQuietTenantPassesAFullQueue(t *testing.T) {
 	cfg := defaults()
-	cfg.Calls, cfg.WaitBytes, cfg.TenantClaim = 1, 50*overhead, "org"
+	cfg.WaitBytes, cfg.TenantClaim = oneCall, "org"
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		w.serve("a", &router{before: func(context.Context, string) error {
 			time.Sleep(10 * time.Millisecond) // virtual time

@@ -48,7 +48,7 @@ func TestCallIsNotSampledAgain(t *testing.T) {
 
 func TestOnlyAQueuedCallHasASpanForItsWait(t *testing.T) {
 	cfg := defaults()
-	cfg.Calls = 1
+	cfg.WaitBytes = oneCall
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		sampling, err := telemetry.NewSampling(1)
 		if err != nil {

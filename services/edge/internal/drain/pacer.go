@@ -107,7 +107,7 @@ type load struct {
 
 	capacity       float64 // calls per second; 0 if unknown
 	routers        float64
-	slowest        float64 // capacity of the slowest router that has calls or is held back; 0 for none
+	slowest        float64 // capacity of the slowest router that has calls; 0 for none
 	queuedConnects float64
 	queuedCalls    float64 // with the refused ones that will be repeated
 	oldest         float64 // wait of a queued call, in seconds
@@ -137,7 +137,7 @@ func (l *load) add(h *fleetv1.HandlerState) {
 
 	l.routers++
 	l.capacity += h.GetRate()
-	busy := h.GetInFlight()+h.GetWaitingConnects()+h.GetWaitingJoins() > 0 || h.GetCapacity() < 1
+	busy := h.GetInFlight()+h.GetWaitingConnects()+h.GetWaitingJoins() > 0
 	rate := h.GetRate()
 	slower := l.slowest == 0 || rate < l.slowest
 	if busy && rate > 0 && slower {

@@ -20,7 +20,6 @@ type Caller struct {
 	Private    bool   // a private channel of a Supabase client; Topic is its name
 	Key        string // that the client attached to a push; empty for none
 	ScopedKey  string // the same for histories, in which the keys of different users never match
-	Pending    bool   // the router has the push already, so this call only awaits its result
 }
 
 // Payload is JSON text, or opaque bytes.

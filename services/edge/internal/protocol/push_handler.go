@@ -3,6 +3,7 @@ package protocol
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/internal/pushkey"
@@ -15,7 +16,7 @@ import (
 // A push that a handler decides about takes four steps:
 //
 //  1. [Push.callHandler] asks a router to call the handler. The channel's later messages wait from here on.
-//  2. [PushReplied] brings the result. A failure is answered at once, unless the handler still works on the push.
+//  2. [PushReplied] brings the result. A failure is answered at once, unless the push waits for a slow call.
 //  3. [Push.respond] executes the response: it changes the channel, and sends the response's pushes to the client.
 //  4. [Push.conclude] sends the reply. Then [Push.endCall] lets the channel go on.
 
@@ -25,7 +26,7 @@ type call struct {
 	span Span
 	// change is the change of presence that the client has asked for. It applies if the handler replies ok.
 	change presenceChange
-	// retry repeats the call. It is nil unless the push has a key.
+	// retry repeats the call.
 	retry Effect
 
 	// reply is the encoded reply, or zero if the client gets none. rejection is the error in it, or nil for ok.
@@ -48,20 +49,26 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change prese
 	p.call.span.Facts = Facts{Event: b.Event, Key: a.key}
 	s.beginSpan(p.Span(), a)
 
-	request := CallPush{p, p.channel.ns, caller, b.Event, termText(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}}
-	s.do(request)
-	if p.keyed {
-		request.Caller.Pending = true
-		p.call.retry = request
-	}
+	p.call.retry = CallPush{p, p.channel.ns, caller, b.Event, termText(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}}
+	s.do(p.call.retry)
 }
 
-// keepsWaiting reports whether the edge asks the router again for a push on which the handler still works. The client
-// would do the same after a pause, but would count a failure. Anything else that the channel has to do goes first.
+// keepsWaiting reports whether the edge asks the router again for a push that waits for a slow call of its channel or
+// its key. Later pushes would wait for the same call, but a join, a leave or a new token goes first.
 func (p *Push) keepsWaiting(s *step, err error) bool {
+	if !errors.Is(err, pushkey.ErrPending) {
+		return false
+	}
+
 	c := p.channel
-	nothingElseToDo := c.phase.takesPushes() && len(c.waiting()) == 0 && !s.moving
-	return errors.Is(err, pushkey.ErrPending) && p.keyed && nothingElseToDo
+	goesFirst := func(m message) bool {
+		if !isPush(m) {
+			return true
+		}
+		kind := s.dialect(c.ns).Push(c.ns, c.options(), eventOf(m.Message), m.Message).Kind
+		return kind == RenewsToken || kind == ReplacesToken
+	}
+	return c.phase.takesPushes() && !s.moving && !slices.ContainsFunc(c.waiting(), goesFirst)
 }
 
 const errTooLarge = rights.Error("message is too large for the handler")

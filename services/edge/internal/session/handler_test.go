@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/namespace"
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/internal/testkit"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -334,4 +336,22 @@ func TestEdgeAcceptsTheJSONThatRoutersAccept(t *testing.T) {
 	c, _ := b.next()
 	c.join(protocol.JoinResponse{Reply: protocol.Reply{Payload: text(odd)}, Presence: &protocol.Presence{Key: "ada", Meta: []byte(odd)}}, nil)
 	a.got(t, `["1","1","room:lobby","phx_reply",{"response":`+odd+`,"status":"ok"}]`)
+}
+
+func TestAPushThatARouterHoldsBackIsRepeated(t *testing.T) {
+	for next, want := range map[string]string{"echo": "echo", "phx_leave": "", "skein:token": ""} {
+		m, b := handled(t, session.DefaultLimits())
+		a := m.client(1)
+		m.joined(t, a, "room:1")
+		a.text(`["1","2","room:1","echo",{"n":2}]`)
+		a.text(`["1","3","room:1","` + next + `",{"token":"t"}]`)
+		a.pump()
+
+		held, _ := b.next()
+		held.push(protocol.PushResponse{}, errors.Join(channel.ErrTimeout, pushkey.ErrPending))
+		a.pump()
+		if again, _ := b.next(); again.event != want || want != "" && again.ref != "2" {
+			t.Errorf("before %s, the edge has called %q with the ref %q, want %q", next, again.event, again.ref, want)
+		}
+	}
 }

@@ -66,10 +66,10 @@ func TestAFullPoolIsToldToLowerTheLimit(t *testing.T) {
 		pool, calls, users int
 		want               bool
 	}{
-		"the limit is above the pool": {pool: 10, calls: DefaultCalls, users: 40, want: true},
+		"the limit is above the pool": {pool: 10, calls: manyCalls, users: 40, want: true},
 		"the limit fits":              {pool: 10, calls: 10, users: 40},
-		"one user is throttled":       {pool: 10, calls: DefaultCalls, users: 1},
-		"the app rejects everything":  {pool: 0, calls: DefaultCalls, users: 40},
+		"one user is throttled":       {pool: 10, calls: manyCalls, users: 1},
+		"the app rejects everything":  {pool: 0, calls: manyCalls, users: 40},
 	} {
 		inWorld(t, c.calls, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
 			var busy atomic.Int64

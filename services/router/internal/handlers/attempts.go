@@ -15,23 +15,31 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/handlers/webhook"
 )
 
-// flight is a call from the moment at which the scheduler allows it. It holds a slot of the scheduler until
-// [flight.end] is first called. If the call stays open after its timeout, end is called twice: at the timeout, and
-// when the attempt returns.
+// flight is a call on its way to a backend. It has a place of the scheduler from [flight.send] until [flight.end].
 //
 // The goroutine of the call owns the flight. While an attempt is blocked, the timer of [flight.withOvertime] may
 // change it, and that method waits for the timer before it returns.
 type flight struct {
 	call
+	ending
 
-	backend    *backend
-	ticket     *schedule.Call
-	overtime   *overtime // nil if the call ends with its timeout
-	counts     *counts
-	sent       time.Time // when the first attempt began
-	resent     bool      // an attempt found no connection, and another one followed
-	stayedOpen bool      // the call has stayed open after its timeout, which is recorded already
+	backend *backend
+	ticket  schedule.Call
+	counts  *counts
+	sent    time.Time // when the first attempt began
+	resent  bool      // an attempt found no connection, and another one followed
 }
+
+// ending says how a call has ended. It is zero for one that was not sent.
+type ending struct {
+	outcome    outcome
+	took       time.Duration
+	late       bool // it has used its whole timeout
+	stayedOpen bool // it has continued after that, although the edge has received the timeout
+}
+
+// unanswered reports whether the call was closed without a response. The backend may still finish it.
+func (e ending) unanswered() bool { return e.late && e.outcome == timeout }
 
 // Pauses between the attempts of a call that finds no connection.
 const (
@@ -43,6 +51,9 @@ const (
 // does not lose it. That ends at ticket.Latest, the deadline of its wait in the queue. Each attempt has the whole
 // timeout.
 func (f *flight) send(ctx context.Context, attempt func(context.Context) error) error {
+	f.sent = time.Now()
+	f.counts = f.metrics.begin(f.kind.Label, f.backend.target)
+
 	backoff := wait.Backoff{First: firstResend, Max: maxResend, Shorter: 0.5}
 	for {
 		err := f.timed(ctx, attempt)
@@ -63,49 +74,39 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 	}
 }
 
-// timed makes one attempt within its time limit. A gRPC backend learns its deadline, and many stop at it. So it gets
-// overtime only for a retry, when the usual timeout has proved too short.
+// timed makes one attempt within its time limit. A push has the timeout of its namespace even if the edge has less
+// time, because its broadcasts are published in any case.
 func (f *flight) timed(ctx context.Context, attempt func(context.Context) error) error {
-	mayStayOpen := f.overtime != nil && f.ticket.Overtime != 0
-	if mayStayOpen {
-		switch {
-		case f.overtime.entry != nil && f.backend.overHTTP:
-			return f.withEntryOvertime(ctx, attempt)
-		case f.backend.overHTTP || f.ticket.Retry():
+	limit := f.edgeTimeout()
+	if f.kind == callstream.Push {
+		if !f.routes().endAtTimeout {
 			return f.withOvertime(ctx, attempt)
 		}
+		limit = f.timeout
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, f.ticket.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return attempt(ctx)
 }
 
-// end records how the call has ended, and returns the error for the edge.
+// end records how the call has ended, frees its place, and returns the error for the edge.
 func (f *flight) end(ctx context.Context, err error) error {
-	if f.stayedOpen {
-		return f.endLate(ctx, err)
-	}
+	f.outcome = outcomeOf(ctx, err)
+	f.took = time.Since(f.sent)
+	f.late = f.stayedOpen || f.outcome == timeout && f.took >= f.timeout
 
-	outcome := outcomeOf(ctx, err)
-	took := time.Since(f.sent)
-
-	// The scheduler learns from durations. Neither a wait for a connection nor a timeout that the backend reports
-	// early shows how long the work takes.
-	load := outcome.load(err)
-	early := outcome == timeout && took < f.ticket.Timeout/2
-	if f.resent || early {
+	load := f.outcome.load(err)
+	if f.resent { // the wait for a connection is not the backend's duration
 		load = schedule.Failed
 	}
+	retryAfter := f.backend.queue.done(&f.ticket, load)
+	f.metrics.end(ctx, f.counts, f.took)
 
-	if o := f.overtime; o != nil {
-		o.late = outcome == timeout && !early
-		o.nearlyLate = took >= f.edgeTimeout()*9/10
-		o.unanswered = o.late
+	if f.stayedOpen {
+		return f.lateError(ctx, err)
 	}
-
-	retryAfter := f.backend.queue.done(f.ticket, load)
-	f.metrics.end(ctx, f.counts, outcome, took)
+	f.metrics.count(ctx, f.kind.Label, f.backend.target, f.outcome)
 	return f.recordHealth(ctx, err, retryAfter)
 }
 
@@ -143,10 +144,6 @@ func (o outcome) load(err error) schedule.Outcome {
 	switch {
 	case o == answered:
 		return schedule.Answered
-	case o == timeout:
-		return schedule.TimedOut
-	case o == cancelled:
-		return schedule.Abandoned
 	case errors.As(err, new(webhook.UnsentError)):
 		return schedule.Failed
 	case o == unavailable && brokenConnection.MatchString(status.Convert(err).Message()):

@@ -11,13 +11,12 @@ import (
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/wait"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/schedule"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/webhook"
 )
 
 // backends has one backend for each target. It is separate from the routes, so that a reload keeps the connections,
-// the health, and all that the schedulers have learned.
+// the health, and the calls that are open or wait.
 //
 // A configured backend stays, and has health checks. After a reload has removed its target, it loses the checks, but
 // is closed only after a round of followRoutes without calls. When run ends, all backends are closed, and later
@@ -90,7 +89,7 @@ func (bs *backends) newBackend(target string) *backend {
 		target:   shown,
 		overHTTP: overHTTP,
 		dial:     dial,
-		queue:    newQueue(func() schedule.Limits { return deps.Routes().limits }),
+		queue:    newQueue(func() schedule.Limits { return routes().limitsOf(target) }),
 		closed:   bs.closed,
 		health:   &backendHealth{target: shown, topics: func() []string { return routes().uses[target] }, log: deps.Log},
 	}
@@ -181,21 +180,7 @@ func (bs *backends) findings() (all []*adminv1.Finding) {
 	for _, target := range slices.Sorted(maps.Keys(bs.deps.Routes().uses)) {
 		b := bs.configured(target)
 		all = append(all, b.health.findings()...)
-		if state := b.state(); state.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED {
-			all = append(all, saturatedFinding(state))
-		}
-
-		s, limits := b.queue.state()
-		if s.Workers > 0 && s.Workers < limits.Calls/2 { // the estimate is rough
-			all = append(all, queuedFinding(b.target, s.Workers))
-		}
-		if s.ShedsLoad {
-			all = append(all, shedsLoadFinding(b.target, limits.Calls))
-		}
-		if s.Drops {
-			all = append(all, dropsFinding(b.target))
-		}
-
+		all = append(all, b.limitFindings()...)
 		all = append(all, b.slow.findings(b.target)...)
 		all = append(all, b.losses.findings(b.target)...)
 		all = append(all, b.gatewayFindings()...)

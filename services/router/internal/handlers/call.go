@@ -13,6 +13,7 @@ import (
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/internal/turns"
+	"github.com/skein-mesh/skein/internal/wait"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/schedule"
 )
@@ -27,11 +28,10 @@ type call struct {
 	extendWait func()           // makes the edge wait longer
 }
 
-// responseRules defines how to handle the response of a method. All fields may be nil.
+// responseRules defines how to handle the response of a method. Both fields may be nil.
 type responseRules[Req, Resp any] struct {
-	check    func(*Req, *Resp) error          // reports why a response is invalid
-	reject   func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
-	overtime *overtime                        // lets the call stay open after its timeout
+	check  func(*Req, *Resp) error          // reports why a response is invalid
+	reject func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
 }
 
 // method is a method of [client].
@@ -46,14 +46,16 @@ func forward[Req, Resp any](
 		return nil, callstream.ErrStopping
 	}
 	defer c.gate.leave()
-	return callBackend(ctx, c, req, invoke, rules)
+	return callBackend(ctx, &flight{call: c}, req, invoke, rules)
 }
 
 // callBackend waits until the scheduler allows a call, sends it, and validates its response. The timeout begins after
-// the wait, so that the queue takes none of the handler's time. The caller has entered the gate.
+// the wait, so that the queue takes none of the handler's time. The caller has entered the gate, and f has only its
+// call.
 func callBackend[Req, Resp any](
-	ctx context.Context, c call, req *Req, invoke method[Req, Resp], rules responseRules[Req, Resp],
+	ctx context.Context, f *flight, req *Req, invoke method[Req, Resp], rules responseRules[Req, Resp],
 ) (*Resp, error) {
+	c := f.call
 	if c.target == "" {
 		c.metrics.count(ctx, c.kind.Label, "", unconfigured)
 		return nil, status.Errorf(codes.FailedPrecondition,
@@ -70,25 +72,18 @@ func callBackend[Req, Resp any](
 		return nil, err
 	}
 
-	// A push with a key brings its ticket, whose times the scheduler has set when it permitted the call.
-	var ticket *schedule.Call
-	if rules.overtime != nil {
-		ticket = rules.overtime.ticket
-	}
-	if ticket == nil {
-		ticket = c.newTicket()
+	f.backend = b
+	f.ticket = c.newTicket()
+	if c.kind.Outlives { // the edge may give up on a leave or stop, but the backend still needs it
+		ctx = context.WithoutCancel(ctx)
 	}
 
 	// decided is nil if the call may be sent at once. Otherwise the call is queued or refused, and await learns the
 	// result.
-	decided := b.queue.submit(ticket)
+	decided := b.queue.submit(&f.ticket)
 	if decided != nil {
-		// The edge may give up on a leave or stop, but the backend still needs it.
-		if c.kind.Outlives {
-			ctx = context.WithoutCancel(ctx)
-		}
 		waited := telemetry.BeginWait(ctx, "router await handler")
-		err := c.await(ctx, b, ticket, decided)
+		err := c.await(ctx, b, &f.ticket, decided)
 		waited(err)
 		if err != nil {
 			return nil, err
@@ -96,12 +91,15 @@ func callBackend[Req, Resp any](
 		c.extendWait()
 	}
 
-	f := &flight{call: c, backend: b, ticket: ticket, overtime: rules.overtime, sent: time.Now()}
-	f.counts = c.metrics.begin(c.kind.Label, b.target)
+	if ctx.Done() != nil && c.kind != callstream.Events {
+		var release func()
+		ctx, release = c.outliveClient(ctx)
+		defer release()
+	}
+
 	var resp *Resp
 	err = f.send(ctx, func(ctx context.Context) (err error) {
-		stub := client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}
-		resp, err = invoke(stub, ctx, req)
+		resp, err = invoke(client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}, ctx, req)
 		return err
 	})
 
@@ -118,40 +116,39 @@ func callBackend[Req, Resp any](
 	return resp, nil
 }
 
-const (
-	// callOverhead is the memory of a call beside its request: a goroutine and its contexts, in bytes.
-	callOverhead = 8 << 10
-	// maxEventKind is how many bytes of the name of an event distinguish kinds of pushes.
-	maxEventKind = 64
-)
+// outliveClient returns the context for a call that continues if its client leaves. Many backends finish a request that
+// is closed, so clients that give up would otherwise let more calls pass than there are places. Like a late call, it
+// then delays no stop.
+func (c call) outliveClient(ctx context.Context) (_ context.Context, release func()) {
+	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	unwatch := context.AfterFunc(ctx, func() {
+		c.gate.late.Add(1)
+		defer c.gate.late.Add(-1)
+		wait.For(own, c.gate.stopping)
+		cancel()
+	})
+
+	return own, func() {
+		unwatch()
+		cancel()
+	}
+}
+
+// callOverhead is the memory of a call beside its request: a goroutine and its contexts, in bytes.
+const callOverhead = 8 << 10
 
 // edgeTimeout returns the timeout of a call, or less if its edge has less time.
 func (c call) edgeTimeout() time.Duration { return min(cmp.Or(c.edge.Timeout, c.timeout), c.timeout) }
 
 // newTicket returns the ticket of a call, which describes it to the scheduler and identifies it there.
-func (c call) newTicket() *schedule.Call {
-	timeout := c.edgeTimeout()
-	ticket := &schedule.Call{
+func (c call) newTicket() schedule.Call {
+	return schedule.Call{
 		Class:   c.kind.Class,
-		Kind:    schedule.Kind{Method: c.kind.Label, Topics: c.topics},
-		Bytes:   callOverhead + proto.Size(c.edge.Request),
 		Caller:  callstream.CallerOf(c.edge.Request, c.routes().settings.TenantClaim),
-		Timeout: timeout,
-		Latest:  time.Now().Add(c.kind.Patience(timeout) - c.edge.Waited),
+		Bytes:   callOverhead + proto.Size(c.edge.Request),
+		Retried: c.edge.Key != "",
+		Latest:  time.Now().Add(c.kind.Patience(c.edgeTimeout()) - c.edge.Waited),
 	}
-	if !c.routes().endAtTimeout {
-		ticket.Overtime = schedule.Overtime
-	}
-
-	if push, ok := c.edge.Request.(*handlerv1.PushRequest); ok {
-		ticket.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
-		ticket.Live = push.GetKey() == ""
-		ticket.Behind = c.edge.Behind
-		ticket.Timeout = c.timeout // its broadcasts are published even if the edge has less time
-		caller := push.GetCaller()
-		ticket.Channel = schedule.Channel{Connection: caller.GetConnectionId(), Topic: caller.GetTopic()}
-	}
-	return ticket
 }
 
 // await returns nil when a queued call may be sent, or else the error for the edge. A router that stops hands queued
@@ -171,9 +168,9 @@ func (c call) await(ctx context.Context, b *backend, ticket *schedule.Call, deci
 		}
 	case <-ctx.Done():
 		if !b.queue.withdraw(ticket) {
-			// The verdict has crossed the cancellation. A slot that is not returned would be lost for good.
-			hasSlot := <-decided == 0
-			if hasSlot {
+			// The verdict has crossed the cancellation. A place that is not returned would be lost for good.
+			hasPlace := <-decided == 0
+			if hasPlace {
 				b.queue.done(ticket, schedule.Failed)
 			}
 		}
@@ -191,5 +188,5 @@ func (c call) await(ctx context.Context, b *backend, ticket *schedule.Call, deci
 	}
 	c.metrics.count(ctx, c.kind.Label, b.target, refused)
 	return callstream.WithRetry(status.Newf(codes.ResourceExhausted,
-		"handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
+		"handler %s has more calls than handler_calls allows; this one was not sent", b.target), retryAfter)
 }

@@ -20,7 +20,7 @@ func consenting(t *testing.T, code int, body string) *world {
 	t.Helper()
 	server := httptest.NewServer(respond(code, body))
 	t.Cleanup(server.Close)
-	cfg := Config{Calls: webCalls, MinCalls: webCalls, Settings: namespace.Settings{
+	cfg := Config{Calls: webCalls, Settings: namespace.Settings{
 		ConnectHandler: server.URL, ConnectTimeout: time.Minute,
 		Namespaces: []namespace.Namespace{{Topics: "room:*", Handler: server.URL, Timeout: time.Minute}},
 	}}

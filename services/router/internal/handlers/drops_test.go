@@ -70,7 +70,7 @@ func TestDoctorTellsBrokenConnectionsFromRefusals(t *testing.T) {
 
 func TestDoctorTellsACrashedGRPCInstanceFromAnOutage(t *testing.T) {
 	for _, killed := range [][]string{{"one:1"}, {"one:1", "two:1"}} {
-		inWorld(t, DefaultCalls, chat(pair), func(t *testing.T, w *world) {
+		inWorld(t, manyCalls, chat(pair), func(t *testing.T, w *world) {
 			for _, address := range []string{"one:1", "two:1"} {
 				w.serve(address, &fake{before: func(context.Context, string) error {
 					time.Sleep(second / 4) // virtual time

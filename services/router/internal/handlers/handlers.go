@@ -13,16 +13,15 @@
 //
 // A call begins in [Proxy.Serve], which selects its route (routes.go). It waits for the scheduler (call.go), is sent
 // (attempts.go), and has its response validated (check.go). The broadcasts of a push are then published (push.go).
-// A slow call may stay open after its timeout (overtime.go), and the retries of a push share its result (retry.go).
+// A push first waits for the open call of its channel or its key (order.go). It may stay open after its timeout
+// (overtime.go), and its result is then kept for a retry (kept.go).
 //
 // Terms:
 //
 //   - A target is the configured address of a handler, and a backend is the application behind it.
-//   - A ticket describes a call to the scheduler. A slot is the scheduler's permission to have it in flight.
-//   - A late call has passed its timeout. Overtime is the extra time for which it may stay open.
-//   - An entry is a join or a connect.
+//   - A ticket describes a call to the scheduler. A place is the scheduler's permission to have one request open.
+//   - A late call is a push that is open after its timeout. Overtime is the extra time for which it may stay open.
 //   - A push with a key (an idempotency key) is retried by its client. A plain push has no key, and is not retried.
-//   - A copy is a call for a push with a key that begins while another call for that push is open.
 //   - A receipt tells the edge how publishing went, and names the owners: the routers that ordered the broadcasts.
 //   - The gate counts the running calls, and refuses new ones once the router stops (stop.go).
 //   - A move is a planned reconnect of a client to another edge, which repeats its connect and its joins.
@@ -50,25 +49,21 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// Defaults of [Config].
-const (
-	DefaultCalls     = 1024
-	DefaultWaitBytes = 32 << 20
-)
+// DefaultWaitBytes is the default of [Config.WaitBytes].
+const DefaultWaitBytes = 32 << 20
 
 // Config of a proxy.
 type Config struct {
 	namespace.Settings
 
-	Calls      int      // maximum number of concurrent calls to one target
-	MinCalls   int      // concurrent calls that each target gets whatever its capacity
+	Calls      int      // maximum number of open requests to one target, unless a namespace states it; 0 if omitted
 	WaitBytes  int      // maximum size of the calls that wait for one target; 0 for the default
 	Secrets    []string // sign the requests to HTTP handlers
 	Headers    []string // "Name: value" for all requests
 	FinalSlash bool     // the paths of HTTP handlers end with a slash
 	SecretFile string   // has further secrets; empty for none
 
-	EndAtTimeout bool // no call stays open after its timeout, so each retry of a push calls the handler again
+	EndAtTimeout bool // no push stays open after its timeout
 }
 
 // Deps are the dependencies of a proxy.
@@ -118,8 +113,7 @@ type Proxy struct {
 
 	// Each of these has its own lock.
 	gate          gate
-	keyed         keyedPushes
-	entries       lateEntries
+	pushes        pushOrder
 	unansweredLog loglimit.Limiter
 }
 
@@ -205,7 +199,7 @@ func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extendWait func()
 }
 
 func (c call) connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
-	return forwardEntry(ctx, c, req, client.Connect, responseRules[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
+	return forward(ctx, c, req, client.Connect, responseRules[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
 		check: checkConnect,
 		reject: func(rejection *handlerv1.Rejection) *handlerv1.ConnectResponse {
 			return &handlerv1.ConnectResponse{Rejection: rejection}
@@ -214,7 +208,7 @@ func (c call) connect(ctx context.Context, req *handlerv1.ConnectRequest) (*hand
 }
 
 func (c call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
-	resp, err := forwardEntry(ctx, c, req, client.Join, responseRules[handlerv1.JoinRequest, handlerv1.JoinResponse]{
+	resp, err := forward(ctx, c, req, client.Join, responseRules[handlerv1.JoinRequest, handlerv1.JoinResponse]{
 		check: checkJoin,
 		reject: func(rejection *handlerv1.Rejection) *handlerv1.JoinResponse {
 			return &handlerv1.JoinResponse{Rejection: rejection}

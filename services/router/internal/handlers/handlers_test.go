@@ -93,12 +93,15 @@ func TestTimeouts(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		took(ctx, "check_origin", time.Millisecond)
-		time.Sleep(5 * time.Second) // virtual time, in which the calls give up their places
 		ctx, cancel = context.WithCancel(t.Context())
 		time.AfterFunc(time.Millisecond, cancel)
-		w.expect(w.call(ctx, "leave", "room:1"), codes.Canceled)
+		took(ctx, "leave", 2*time.Second) // it keeps its place although its caller has left
+		ctx, cancel = context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		time.AfterFunc(time.Second, w.Finish)
+		w.expect(w.call(ctx, "join", "room:1"), codes.Canceled) // but it delays no stop
 		calls, _ := w.outcomes()
-		if want := map[string]int64{"join timeout": 1, "connect timeout": 1, "check_origin timeout": 1, "leave cancelled": 1}; !maps.Equal(calls, want) {
+		if want := map[string]int64{"join timeout": 1, "connect timeout": 1, "check_origin timeout": 1, "leave timeout": 1, "join cancelled": 1}; !maps.Equal(calls, want) {
 			t.Errorf("counted %v", calls)
 		}
 	})
@@ -170,8 +173,8 @@ func TestHangingBackendDoesNotBlockOthers(t *testing.T) {
 		w.serve("chat:1", &fake{before: stuck})
 		w.serve("game:1", &fake{})
 		failed := make(chan error)
-		for range 4 {
-			go func() { failed <- w.call(context.Background(), "push", "room:1") }()
+		for i := range 4 {
+			go func() { failed <- w.call(context.Background(), "push", fmt.Sprint("room:a", i)) }()
 		}
 		time.Sleep(time.Millisecond) // virtual time
 		w.expect(w.call(t.Context(), "push", "room:2"), codes.ResourceExhausted)

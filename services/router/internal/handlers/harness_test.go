@@ -104,6 +104,9 @@ type world struct {
 	servers   map[string]*grpc.Server
 }
 
+// manyCalls is a handler_calls that no test reaches.
+const manyCalls = 1024
+
 // pair is the target of a backend with two instances: one:1 and two:1.
 const pair = "pair:///chat"
 

@@ -40,7 +40,7 @@ func withWeb(t *testing.T, serve http.HandlerFunc) (*world, *httptest.Server) {
 	server := httptest.NewServer(serve)
 	t.Cleanup(server.Close)
 	target := strings.Replace(server.URL, "//", "//skein:hunter2@", 1) + "/skein/?code=hunter2"
-	cfg := Config{Calls: webCalls, MinCalls: webCalls, Secrets: secrets, Settings: namespace.Settings{
+	cfg := Config{Calls: webCalls, Secrets: secrets, Settings: namespace.Settings{
 		ConnectHandler: target, ConnectTimeout: time.Minute, Namespaces: []namespace.Namespace{
 			{Topics: "room:*", Handler: target, Timeout: time.Minute},
 			{Topics: "hasty:*", Handler: target, Timeout: 100 * time.Millisecond},
@@ -281,6 +281,7 @@ func TestHangingWebBackendDelaysNoOther(t *testing.T) {
 	w.expect(w.call(ctx, "join", "room:1"), codes.ResourceExhausted)
 	w.expect(w.call(ctx, "join", "other:1"), codes.OK)
 	cancel()
+	w.Finish()
 	hanging.Wait()
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,7 +26,7 @@ type incident struct {
 	seed    uint64
 	over    string // "http" or "grpc"
 	routers int
-	calls   int // handler_calls
+	calls   int // handler_calls, which never exceeds a router's share of the pool
 
 	pool      int           // workers or database connections, which pushes share with the application's pages
 	cancels   bool          // it ends a request whose caller has left
@@ -39,9 +40,10 @@ type incident struct {
 	trouble  string        // "slow", "locked", "stuck", "lost" or "stall", which holds up all requests
 	lasts    time.Duration // the work of a slow message, or the time for which the other troubles last
 	oneRoom  bool          // the messages that meet the trouble have the same topic
-	messages int           // that meet the trouble, each from another user
+	messages int           // that meet the trouble, each in another channel
+	oneUser  bool          // all these channels belong to one user
 	spacing  time.Duration // between these
-	plain    bool          // they are plain pushes; unless they are only slow, their users go on pushing
+	plain    bool          // they are plain pushes; their users go on pushing
 	left     bool          // they come from send instead, but count as plain because their pages have closed
 }
 
@@ -50,7 +52,7 @@ func oneOf[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
 func newIncident(seed uint64) incident {
 	r := rand.New(rand.NewPCG(seed, 1))
 	c := incident{
-		seed: seed, over: oneOf(r, "http", "http", "grpc"), routers: oneOf(r, 1, 1, 1, 2, 3), calls: DefaultCalls,
+		seed: seed, over: oneOf(r, "http", "http", "grpc"), routers: oneOf(r, 1, 1, 1, 2, 3),
 		pool: oneOf(r, 1, 4, 8, 10, 20, 50, 1000), cancels: r.IntN(2) == 0,
 		duplicate: oneOf(r, codes.OK, codes.OK, codes.OK, codes.DeadlineExceeded, codes.ResourceExhausted),
 		others:    oneOf(r, 0, 3*second, second, second/4), trouble: oneOf(r, "slow", "locked", "locked", "stuck", "lost"),
@@ -58,9 +60,7 @@ func newIncident(seed uint64) incident {
 		plain: r.IntN(4) == 0,
 	}
 	c.messages = 1 + r.IntN(min(c.pool*3/2, 40))
-	if r.IntN(2) == 0 {
-		c.calls = (c.pool + c.routers - 1) / c.routers
-	}
+	c.calls = max((c.pool+c.routers-1)/c.routers/oneOf(r, 1, 2), 1)
 	switch r.IntN(5) {
 	case 0:
 		c.limit, c.failure = 30*second, codes.Unavailable
@@ -71,23 +71,27 @@ func newIncident(seed uint64) incident {
 	if r.IntN(8) == 0 {
 		c.trouble, c.lasts, c.plain = "stall", time.Duration(6+r.IntN(40))*second, r.IntN(4) > 0
 	}
-	if c.plain && r.IntN(2) == 0 { // only these keep late plain pushes in numbers
-		c.over, c.calls = "http", DefaultCalls
+	c.left = c.plain && c.endsByItself() && r.IntN(3) == 0
+	if r.IntN(4) == 0 && c.calls < 20 {
+		c.messages = 3 * c.calls * c.routers
 	}
-	c.left = c.plain && c.pushesOnce() && r.IntN(3) == 0
+	if r.IntN(5) == 0 {
+		c.oneUser, c.oneRoom, c.plain = true, false, c.plain || r.IntN(2) == 0
+	}
 	return c
 }
 
-// pushesOnce reports whether the user of a plain push makes no further one.
-func (c incident) pushesOnce() bool {
+// endsByItself reports whether a message that meets the trouble needs only time.
+func (c incident) endsByItself() bool {
 	return c.trouble == "slow" || c.trouble == "stall"
 }
 
 func (c incident) String() string {
 	return fmt.Sprintf("seed %d: %s, %d routers of %d calls, pool %d, cancels %t, limit %s, duplicates %s, "+
-		"others every %s, typing every %s, warm %t, %d messages %s apart, one room %t, plain %t, left %t, %s for %s",
+		"others every %s, typing every %s, warm %t, %d messages %s apart, one room %t, one user %t, "+
+		"plain %t, left %t, %s for %s",
 		c.seed, c.over, c.routers, c.calls, c.pool, c.cancels, c.limit, c.duplicate,
-		c.others, c.typing, c.warm, c.messages, c.spacing, c.oneRoom, c.plain, c.left, c.trouble, c.lasts)
+		c.others, c.typing, c.warm, c.messages, c.spacing, c.oneRoom, c.oneUser, c.plain, c.left, c.trouble, c.lasts)
 }
 
 const (
@@ -113,7 +117,9 @@ type pooledApp struct {
 	mu       sync.Mutex // guards the fields below
 	requests map[string][]*request
 	working  map[string]int
-	stored   map[string]bool
+	stored   map[string]time.Duration // when each message was first stored
+	open     []*request               // those whose router still waits
+	mostOpen int
 }
 
 // request is one call of a message. Its times count from the start of the application.
@@ -162,7 +168,7 @@ func (a *pooledApp) work(ctx context.Context, needs func() time.Duration) error 
 	return nil
 }
 
-func (a *pooledApp) needs(topic string) time.Duration {
+func (a *pooledApp) needs(topic, message string) time.Duration {
 	switch {
 	case a.trouble == "stall" && a.now() >= troubleBegins:
 		return max(troubleBegins+a.lasts-a.now(), quickWork)
@@ -170,8 +176,10 @@ func (a *pooledApp) needs(topic string) time.Duration {
 		return innocentWork
 	case !strings.HasPrefix(topic, "room:trouble"), a.trouble == "lost":
 		return quickWork
-	case a.trouble == "slow":
+	case a.trouble == "slow" && strings.HasSuffix(message, `-0"}`):
 		return a.lasts
+	case a.trouble == "slow": // only the first message of a channel is slow
+		return quickWork
 	case a.trouble == "locked":
 		return max(troubleBegins+a.lasts-a.now(), quickWork)
 	}
@@ -183,7 +191,8 @@ func (a *pooledApp) Push(ctx context.Context, req *handlerv1.PushRequest) (*hand
 		return &handlerv1.PushResponse{}, nil
 	}
 	message, r := req.GetPayload().GetJson(), &request{arrived: a.now()}
-	context.AfterFunc(ctx, func() { a.locked(func() { r.closed = a.now() }) })
+	context.AfterFunc(ctx, func() { a.locked(func() { r.closed = max(a.now(), 1) }) })
+	go a.countOpen(r)
 	a.locked(func() {
 		a.requests[message] = append(a.requests[message], r)
 		r.refused = a.working[message] > 0 && a.duplicate != codes.OK
@@ -201,11 +210,20 @@ func (a *pooledApp) Push(ctx context.Context, req *handlerv1.PushRequest) (*hand
 	case !a.cancels:
 		ctx = context.WithoutCancel(ctx)
 	}
-	if err := a.work(ctx, func() time.Duration { return a.needs(req.GetCaller().GetTopic()) }); err != nil {
+	if err := a.work(ctx, func() time.Duration { return a.needs(req.GetCaller().GetTopic(), message) }); err != nil {
 		return nil, err
 	}
-	a.locked(func() { a.stored[message] = true })
+	a.locked(func() { a.stored[message] = cmp.Or(a.stored[message], a.now()) })
 	return broadcasts(message), nil
+}
+
+// countOpen adds a request a moment after its arrival, when the application has noticed those that were closed for it.
+func (a *pooledApp) countOpen(r *request) {
+	a.sleep(context.Background(), time.Microsecond)
+	a.locked(func() {
+		a.open = slices.DeleteFunc(append(a.open, r), func(r *request) bool { return r.closed > 0 })
+		a.mostOpen = max(a.mostOpen, len(a.open))
+	})
 }
 
 func (a *pooledApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {

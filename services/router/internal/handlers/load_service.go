@@ -40,7 +40,6 @@ func (s *handlerLoad) GetHandlerLoad(
 		return nil, status.Errorf(codes.InvalidArgument, "edge: %v", err)
 	}
 
-	s.handlers.ExpectMoves(movingTime)
 	states := s.handlers.States()
 	movingEdges := s.recordMoving(req.GetEdge(), time.Now())
 

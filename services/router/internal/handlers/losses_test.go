@@ -46,7 +46,7 @@ func TestLostResultsAreCountedAndReported(t *testing.T) {
 		plain(a)
 	}
 	withoutMemory := func(a *slowApp) {
-		a.keyed.bytes = maxRemembered
+		a.pushes.keptBytes = maxKept
 		leave(a)
 	}
 
@@ -58,11 +58,11 @@ func TestLostResultsAreCountedAndReported(t *testing.T) {
 	}{
 		"a plain push is answered late":      {"http", 30 * second, plain, ""},
 		"it is never answered":               {"http", never, plain, "plain_push"},
-		"it ends at its gRPC deadline":       {"grpc", 7 * second, plain, "plain_push"},
+		"it is answered late over gRPC":      {"grpc", 7 * second, plain, ""},
 		"its late broadcast fails":           {"http", 7 * second, withoutOwner, "unpublished"},
 		"a retry succeeds":                   {"grpc", 40 * second, send, ""},
 		"a sender leaves an open call":       {"http", 40 * second, leave, ""},
-		"a sender leaves a closed call":      {"grpc", 7 * second, leave, "no_retry"},
+		"a sender leaves a closed call":      {"grpc", never, leave, "no_retry"},
 		"a sender gives up after many calls": {"http", never, send, "no_retry"},
 		"a late result finds no memory":      {"http", 7 * second, withoutMemory, "memory"},
 	} {
@@ -90,8 +90,8 @@ func TestLostResultsAreCountedAndReported(t *testing.T) {
 }
 
 func TestSlowMessagesArriveAfterTheirPagesHaveClosed(t *testing.T) {
-	const pages = 8 // more than the late calls of senders that stay
-	withSlowApp(t, "http", DefaultCalls, takes(20*second), func(t *testing.T, a *slowApp) {
+	const pages = 8
+	withSlowApp(t, "http", manyCalls, takes(20*second), func(t *testing.T, a *slowApp) {
 		for i := range pages {
 			go a.once(as("ann", i), fmt.Sprint("slow ", i), true)
 		}

@@ -31,8 +31,6 @@ type series struct{ method, target string }
 // counts is the state of one series. It caches the labels, because building them costs more than a measurement.
 // labels never changes once begin has set it, so end reads it without the lock.
 type counts struct {
-	series
-
 	labels   []metric.RecordOption // nil before the first call is sent
 	outcomes map[outcome][]metric.AddOption
 	inFlight int
@@ -45,7 +43,7 @@ func newMetrics(meter metric.Meter, hasBackend func(target string) bool) (*metri
 	duration, err2 := meter.Float64Histogram("skein.router.handler.duration", metric.WithUnit("s"),
 		metric.WithDescription("duration of calls to handlers, including retries"))
 	inFlight, err3 := meter.Int64ObservableUpDownCounter("skein.router.handler.in_flight",
-		metric.WithDescription("calls to handlers in flight"))
+		metric.WithDescription("calls to handlers in flight, including pushes that have timed out"))
 	dropped, err4 := meter.Int64Counter("skein.router.handler.results.dropped",
 		metric.WithDescription("results of slow pushes that were lost, by target and reason: "+
 			"plain_push, no_retry, unpublished or memory"))
@@ -74,7 +72,7 @@ func newMetrics(meter metric.Meter, hasBackend func(target string) bool) (*metri
 func (m *metrics) countsOf(s series) *counts {
 	c := m.series[s]
 	if c == nil {
-		c = &counts{series: s, outcomes: map[outcome][]metric.AddOption{}}
+		c = &counts{outcomes: map[outcome][]metric.AddOption{}}
 		m.series[s] = c
 	}
 	return c
@@ -112,11 +110,10 @@ func (m *metrics) begin(method, target string) *counts {
 	return c
 }
 
-func (m *metrics) end(ctx context.Context, c *counts, o outcome, took time.Duration) {
+func (m *metrics) end(ctx context.Context, c *counts, took time.Duration) {
 	m.mu.Lock()
 	c.inFlight--
 	m.mu.Unlock()
 
 	m.duration.Record(ctx, took.Seconds(), c.labels...)
-	m.count(ctx, c.method, c.target, o)
 }

@@ -17,7 +17,7 @@ import (
 func TestAResponseThatJustMissesTheEdgeIsPublishedOnce(t *testing.T) {
 	for _, over := range []string{"http", "grpc"} {
 		t.Run(over, func(t *testing.T) {
-			withSlowApp(t, over, DefaultCalls, takes(4990*time.Millisecond), func(t *testing.T, a *slowApp) {
+			withSlowApp(t, over, manyCalls, takes(4990*time.Millisecond), func(t *testing.T, a *slowApp) {
 				req := &handlerv1.PushRequest{Caller: as("ada", 0), Event: "slow", Key: "slow"}
 				call := &callstream.Call{Method: callstream.Push.Method, Request: req, Response: &handlerv1.PushResponse{}}
 				call.Key = "adaslow"
@@ -51,12 +51,12 @@ func TestResponsesInTimeLeaveRoomForALateOne(t *testing.T) {
 		}
 		return 4600 * time.Millisecond, resp, nil
 	}
-	withSlowApp(t, "http", DefaultCalls, behave, func(t *testing.T, a *slowApp) {
+	withSlowApp(t, "http", manyCalls, behave, func(t *testing.T, a *slowApp) {
 		const clients = 8
 		var senders sync.WaitGroup
 		for client := range clients {
 			senders.Go(func() {
-				for i := range maxRemembered / 2 / size / clients {
+				for i := range 2 * maxKept / size / clients {
 					if _, err := a.once(as("ada", client), fmt.Sprint(client, i), true); err != nil {
 						t.Errorf("a push in time returns %v", err)
 					}
@@ -72,11 +72,7 @@ func TestResponsesInTimeLeaveRoomForALateOne(t *testing.T) {
 		if got := len(resp.GetReply().GetResponse().GetJson()); err != nil || got < size {
 			t.Errorf("the retry returns %d bytes and %v, want the kept response", got, err)
 		}
-		<-time.After(rememberTime + second)
-		a.keyed.mu.Lock()
-		defer a.keyed.mu.Unlock()
-		if len(a.keyed.byKey) > 0 || a.keyed.bytes != 0 || a.keyed.spareBytes != 0 {
-			t.Errorf("%d pushes with %d and %d bytes are left", len(a.keyed.byKey), a.keyed.bytes, a.keyed.spareBytes)
-		}
+		<-time.After(keepTime + second)
+		a.expectNothingKept()
 	})
 }

@@ -14,12 +14,9 @@ import (
 // publishedOnce keeps the calls of one push from publishing a broadcast twice. A history would drop the duplicate,
 // but not every topic has one. A nil value lets every broadcast pass.
 //
-// The calls publish one at a time, in do. Between them, published has only the broadcasts of calls that have
-// published without any failure, so a retry repeats all that may be missing.
+// Only one call of a key is open at a time, and it owns the fields that are not atomic. Between calls, published has
+// only the broadcasts of calls that have published without any failure, so a retry repeats all that may be missing.
 type publishedOnce struct {
-	turn chan struct{} // a lock: it has an element while a call publishes
-
-	// Owned by that call.
 	published []broadcastID
 	earlier   map[broadcastID]bool // what published had when this call began; nil for nothing
 	owners    []string             // the routers that have ordered the published broadcasts
@@ -33,14 +30,11 @@ type publishedOnce struct {
 // broadcastID identifies a broadcast among those of one push.
 type broadcastID struct{ topic, key string }
 
-// do calls publish while no other call of the push does. Otherwise one could skip a broadcast that then fails.
+// do calls publish, and remembers its broadcasts if none has failed.
 func (o *publishedOnce) do(ctx context.Context, publish func() callstream.Receipt) callstream.Receipt {
 	if o == nil {
 		return publish()
 	}
-
-	o.turn <- struct{}{}
-	defer func() { <-o.turn }()
 
 	before := len(o.published)
 	if before > 0 {
@@ -75,8 +69,12 @@ func (o *publishedOnce) noteStored(at channel.Position) {
 // linkToPublisher links the span of a retry to the call that has published the message, if that was another one.
 // Without the link, the retry would look like a push whose broadcasts were lost.
 func (o *publishedOnce) linkToPublisher(span trace.Span) {
+	if o == nil || !span.IsRecording() {
+		return
+	}
+
 	publisher := o.publisher.Load()
-	if !span.IsRecording() || publisher == nil || publisher.Equal(span.SpanContext()) {
+	if publisher == nil || publisher.Equal(span.SpanContext()) {
 		return
 	}
 

@@ -36,13 +36,7 @@ func (c call) push(
 		return nil, callstream.Receipt{}, status.Errorf(codes.InvalidArgument, "connection_id: %v", err)
 	}
 
-	from := originOf(req, sender, c.edge.Key)
-	var result pushResult
-	if from.scopedKey == "" || c.routes().endAtTimeout {
-		result = c.pushOnce(ctx, req, from, &overtime{ctx: context.WithoutCancel(ctx), onTimeout: c.failEarly(ctx)})
-	} else {
-		result = c.pushWithKey(ctx, req, from)
-	}
+	result := c.pushInOrder(ctx, req, originOf(req, sender, c.edge.Key))
 
 	// Delivery is the position of the latest delivery that this router has queued for the sender's edge. The edge holds
 	// the reply until it has received that one, so that the reply cannot overtake the broadcasts.
@@ -52,25 +46,21 @@ func (c call) push(
 	return result.resp, result.receipt, result.err
 }
 
-// failEarly returns a function that sends an error to the edge while the call continues.
-func (c call) failEarly(ctx context.Context) func(error) {
-	return func(err error) { c.edge.FailEarly(ctx, err) }
-}
-
 // pushOnce calls the handler, and publishes the broadcasts of its response.
-func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from origin, o *overtime) pushResult {
+func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from origin) (pushResult, ending) {
+	f := &flight{call: c}
 	result := pushResult{caller: req.GetCaller()}
-	result.resp, result.err = c.callPush(o.ctx, req, o)
-	if o.late && result.err != nil && !o.isCopy {
+	result.resp, result.err = f.callPush(context.WithoutCancel(ctx), req)
+	if f.late && result.err != nil {
 		c.warnUnanswered(ctx, req, result.err)
 	}
-	if o.unanswered && req.GetKey() == "" {
+	if f.unanswered() && req.GetKey() == "" {
 		c.countLoss(ctx, plainPushClosed)
 	}
 
-	edgeWaits := ctx.Err() == nil && !o.late
+	edgeWaits := ctx.Err() == nil && !f.late
 	if len(result.resp.GetBroadcasts()) == 0 {
-		return result
+		return result, f.ending
 	}
 
 	result.receipt = from.once.do(ctx, func() callstream.Receipt {
@@ -84,7 +74,7 @@ func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from ori
 		c.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
 			"topic", req.GetCaller().GetTopic(), "error", result.receipt.Failed)
 	}
-	return result
+	return result, f.ending
 }
 
 // unansweredLines limits the log lines about pushes without a response, for each namespace.
@@ -92,10 +82,6 @@ var unansweredLines = loglimit.Rule{Interval: time.Minute, Keys: 64} //nolint:go
 
 // warnUnanswered logs a push that has timed out, and whose response has not followed.
 func (c call) warnUnanswered(ctx context.Context, req *handlerv1.PushRequest, err error) {
-	if status.Code(err) == codes.Internal { // a crash has its own line
-		return
-	}
-
 	if !c.unansweredLog.Allow(c.topics, unansweredLines) {
 		return
 	}
@@ -104,16 +90,16 @@ func (c call) warnUnanswered(ctx context.Context, req *handlerv1.PushRequest, er
 }
 
 // callPush calls the handler, and turns a rejection into an error reply. The caller has entered the gate.
-func (c call) callPush(
-	ctx context.Context, req *handlerv1.PushRequest, o *overtime,
-) (*handlerv1.PushResponse, error) {
-	resp, err := callBackend(ctx, c, req, c.timedPush, responseRules[handlerv1.PushRequest, handlerv1.PushResponse]{
+func (f *flight) callPush(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+	resp, err := callBackend(ctx, f, req, client.Push, responseRules[handlerv1.PushRequest, handlerv1.PushResponse]{
 		check: checkPush,
 		reject: func(rejection *handlerv1.Rejection) *handlerv1.PushResponse {
 			return &handlerv1.PushResponse{Rejection: rejection}
 		},
-		overtime: o,
 	})
+	if err == nil && f.stayedOpen {
+		f.noteSlow(ctx)
+	}
 
 	if rejection := resp.GetRejection(); rejection != nil {
 		resp = &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(rejection)}}

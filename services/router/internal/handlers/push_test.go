@@ -110,10 +110,10 @@ func TestRouterPublishesAfterTheEdgeHasGivenUp(t *testing.T) {
 			},
 			push: broadcasting(&handlerv1.Broadcast{Topic: "room:full", Event: event("a", nil)}),
 		})
-		edge := callstream.NewClient(t.Context(), conn, telemetry.Nop())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		edge := callstream.NewClient(ctx, conn, telemetry.Nop())
 		defer edge.Close()
 
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		time.AfterFunc(time.Second/2, cancel)
 		_, err := edge.Do(ctx, &callstream.Call{
 			Method: callstream.Push.Method, Request: pushTo("room:1", false), Response: &handlerv1.PushResponse{},

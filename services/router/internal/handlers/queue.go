@@ -21,8 +21,8 @@ type queue struct {
 	wake      time.Time   // when timer fires; zero if it does not run
 }
 
-// verdict receives the decision about a call: 0 to send it, or else the time until a retry. For a late call, any value
-// means that the call must be closed. The channel has room for its one value, so a send under the lock never blocks.
+// verdict receives the decision about a call: 0 to send it, or else the time until a retry. The channel has room for
+// its one value, so a send under the lock never blocks.
 type verdict = chan time.Duration
 
 func newQueue(limits func() schedule.Limits) *queue {
@@ -53,55 +53,10 @@ func (q *queue) done(c *schedule.Call, o schedule.Outcome) (retryAfter time.Dura
 	return retryAfter
 }
 
-// outlast asks the scheduler to keep a call open after its timeout. most caps the number of late calls. It returns nil
-// if the scheduler refuses, or else a channel that receives when the call must be closed. The caller must call done in
-// both cases, and also ended if the call has stayed open.
-func (q *queue) outlast(c *schedule.Call, most int) (closed verdict) {
-	q.step(func(now time.Time) {
-		if q.scheduler.Outlast(now, c, most) {
-			closed = make(verdict, 1)
-			c.Owner = closed
-		}
-	})
-	return closed
-}
-
-// permit requests a call for a push with a key. After true, the caller must call finished.
-func (q *queue) permit(m *schedule.Message, c *schedule.Call) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
-	now := time.Now()
-	if q.scheduler.Permit(now, m, c) {
-		return true
-	}
-
-	// With its refusal, the scheduler may have closed a late call of the same push.
-	q.decide(now)
-	return false
-}
-
-// finished reports the end of a permitted call, even if it was never sent.
-func (q *queue) finished(m *schedule.Message, c *schedule.Call, o schedule.Outcome, retryAfter time.Duration) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.scheduler.Finished(time.Now(), m, c, o, retryAfter)
-}
-
-// ended reports the end of a call that has stayed open after its timeout.
-func (q *queue) ended(c *schedule.Call, answered bool) {
-	q.step(func(now time.Time) { q.scheduler.Ended(now, c, answered) })
-}
-
-// overtaken reports whether the backend has answered a later call in time, which shows that it works.
-func (q *queue) overtaken(c *schedule.Call) (overtaken bool) {
-	q.step(func(time.Time) { overtaken = q.scheduler.Overtaken(c) })
-	return overtaken
-}
-
-// expectMoves is [schedule.Scheduler.ExpectMoves].
-func (q *queue) expectMoves(d time.Duration) {
-	q.step(func(now time.Time) { q.scheduler.ExpectMoves(now.Add(d)) })
+// outlast reports whether a push may stay open after its timeout. The caller must call done in both cases.
+func (q *queue) outlast(c *schedule.Call) (stays bool) {
+	q.step(func(time.Time) { stays = q.scheduler.Outlast(c) })
+	return stays
 }
 
 func (q *queue) state() (s schedule.State, limits schedule.Limits) {

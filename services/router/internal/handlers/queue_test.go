@@ -31,7 +31,7 @@ func oneWorker() *fake {
 func (w *world) chatState() *fleetv1.HandlerState { return w.backend("passthrough:///chat:1").state() }
 
 func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
-	inWorld(t, 1024, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+	inWorld(t, 1, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
 		f := oneWorker()
 		w.serve("chat:1", f)
 		w.serve("connect:1", &fake{})
@@ -45,18 +45,18 @@ func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
 			time.Sleep(time.Microsecond) // virtual time; the worker then takes the calls in their order
 		}
 		time.Sleep(950 * time.Millisecond) // virtual time
-		if s := w.chatState(); s.GetWaitingJoins() < 75 || int(s.GetOldestWaitMs()) != 950 || s.GetCapacity() > 12 {
+		if s := w.chatState(); s.GetWaitingJoins() < 75 || int(s.GetOldestWaitMs()) != 950 || s.GetCapacity() != 1 || s.GetRate() != 10 {
 			t.Errorf("got %v", s)
 		}
 		calls.Wait()
 		if counted, _ := w.outcomes(); counted["join answered"] != int64(f.count("join")) || counted["join answered"] < 10 || counted["join answered"]+counted["join refused"] != 100 {
 			t.Errorf("counted %v, and the backend got %d calls", counted, f.count("join"))
 		}
-		if found := w.Findings(); len(found) != 2 || found[0].GetCheck() != "handler-saturated" || !strings.Contains(found[0].GetText(), `user "ann"`) {
+		if found := w.Findings(); len(found) != 1 || found[0].GetCheck() != "handler-saturated" || !strings.Contains(found[0].GetText(), `user "ann"`) {
 			t.Errorf("found %v", found)
 		}
 		time.Sleep(11 * time.Second) // virtual time
-		if found := w.Findings(); len(found) != 1 || !strings.HasPrefix(found[0].GetAdvice(), "Set handler_calls: 1.") {
+		if found := w.Findings(); len(found) != 1 || !strings.Contains(found[0].GetAdvice(), "raise handler_calls from 1.") {
 			t.Errorf("after the burst, found %v", found)
 		}
 		time.Sleep(10 * time.Minute) // virtual time
@@ -67,7 +67,7 @@ func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
 }
 
 func TestLargeCallsAreRefusedAtOnceAndDisplaceNoSmallOnes(t *testing.T) {
-	inWorld(t, 1024, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+	inWorld(t, 2, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
 		w.serve("chat:1", oneWorker())
 		large := &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: make([]byte, 1<<20)}}
 		var calls sync.WaitGroup
@@ -93,8 +93,8 @@ func TestAPushThatHasWaitedGetsItsWholeTimeout(t *testing.T) {
 			return nil
 		}})
 		var calls sync.WaitGroup
-		for range 3 {
-			calls.Go(func() { _ = w.call(t.Context(), "push", "room:1") })
+		for i := range 3 {
+			calls.Go(func() { _ = w.call(t.Context(), "push", fmt.Sprint("room:", i)) })
 		}
 		calls.Wait()
 		if counted, _ := w.outcomes(); counted["push answered"] != 2 || counted["push refused"] != 1 {
@@ -125,7 +125,7 @@ func TestAnOutageIsReportedAtOnceAndHoldsNoCallBack(t *testing.T) {
 }
 
 func TestLeaveCallsOutlastTheTimeoutInTheQueue(t *testing.T) {
-	inWorld(t, 1024, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+	inWorld(t, 2, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
 		w.serve("chat:1", oneWorker())
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // the edge gives up
 		defer cancel()

@@ -34,7 +34,8 @@ type Routes struct {
 	patterns map[string]bool     // of the namespaces
 	uses     map[string][]string // what each configured target serves; see [Config.uses]
 	requests webhook.Settings
-	limits   schedule.Limits
+	calls    map[string]int    // the limit of each configured target
+	queued   int               // the size of the queue for each target, in bytes
 	metadata map[string]string // the headers for gRPC
 
 	endAtTimeout bool // see [Config.EndAtTimeout]
@@ -61,12 +62,10 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 		patterns: map[string]bool{},
 		uses:     cfg.uses(),
 		metadata: metadataOf(headers),
-		requests: webhook.Settings{
-			Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Calls: cfg.Calls,
-		},
-		limits: schedule.Limits{
-			Calls: cfg.Calls, MinCalls: cfg.MinCalls, Bytes: cmp.Or(cfg.WaitBytes, DefaultWaitBytes),
-		},
+		requests: webhook.Settings{Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash},
+		calls:    cfg.calls(),
+		queued:   cmp.Or(cfg.WaitBytes, DefaultWaitBytes),
+
 		endAtTimeout: cfg.EndAtTimeout,
 	}
 	for _, n := range topics.All() {
@@ -107,13 +106,18 @@ func (r *Routes) latest(fits func(*Routes) bool) *Routes {
 	return nil
 }
 
-// forTarget returns the routes whose secrets and headers belong to a target. Those of a later
+// forTarget returns the routes whose secrets, headers and limits belong to a target. Those of a later
 // configuration must not reach a backend that it has removed.
 func (r *Routes) forTarget(target string) *Routes {
 	if found := r.latest(func(r *Routes) bool { return r.uses[target] != nil }); found != nil {
 		return found
 	}
-	return &Routes{requests: webhook.Settings{Calls: r.requests.Calls}}
+	return &Routes{queued: r.queued}
+}
+
+// limitsOf returns the limits of a target. One that is no longer configured gets one call at a time.
+func (r *Routes) limitsOf(target string) schedule.Limits {
+	return schedule.Limits{Calls: max(r.calls[target], 1), Bytes: r.queued}
 }
 
 // route selects the backend and the timeout of one call.

@@ -1,9 +1,11 @@
 package handlers
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/cluster"
@@ -20,7 +22,45 @@ func (c Config) Validate() error {
 	if _, err := c.headers(); err != nil {
 		return err
 	}
-	return c.Settings.Validate()
+	return errors.Join(c.Settings.Validate(), c.validateCalls())
+}
+
+// calls returns the limit of each configured target, or 0 if none is stated.
+func (c Config) calls() map[string]int {
+	calls := map[string]int{}
+	for target := range c.uses() {
+		calls[target] = c.Calls
+	}
+	for _, n := range c.Namespaces {
+		if n.CallsHandler() && n.HandlerCalls != 0 {
+			calls[n.Handler] = n.HandlerCalls
+		}
+	}
+	return calls
+}
+
+// validateCalls demands a limit for each handler. No default would do: one that suits a large app lets every burst
+// stall a small one, and one that suits a small app refuses the calls of a large one.
+func (c Config) validateCalls() error {
+	if c.Calls < 0 {
+		return fmt.Errorf("handler-calls: must be at least 1, got %d", c.Calls)
+	}
+
+	var unlimited []string
+	for target, calls := range c.calls() {
+		if calls == 0 {
+			unlimited = append(unlimited, conf.Redact(target))
+		}
+	}
+	if len(unlimited) == 0 {
+		return nil
+	}
+
+	slices.Sort(unlimited)
+	return fmt.Errorf("handler-calls is missing: Skein must know how many calls it may have open at %s. "+
+		"Take the number of requests that your app serves at once: workers times threads for Gunicorn and Puma, "+
+		"pm.max_children for PHP-FPM, or the size of the database pool for Node and Go. Add up all instances, "+
+		"divide by the number of routers, and add a line such as `handler_calls: 8`", strings.Join(unlimited, " and "))
 }
 
 func (c Config) secrets() (webhook.Secrets, error) {

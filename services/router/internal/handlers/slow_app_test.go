@@ -112,16 +112,8 @@ func (a *slowApp) serveHTTP(target string) (stop func()) {
 	listener := bufconn.Listen(1 << 16)
 	a.listeners["app:1"] = listener
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var req struct {
-			Event  string
-			Caller struct{ User string }
-		}
+		var req struct{ Event string }
 		json.NewDecoder(r.Body).Decode(&req)
-		if r.URL.Path == callstream.Join.Path {
-			a.Push(r.Context(), &handlerv1.PushRequest{Event: req.Caller.User})
-			w.WriteHeader(http.StatusNoContent)
-			return
-		}
 		resp, err := a.Push(r.Context(), &handlerv1.PushRequest{Event: req.Event})
 		if err != nil {
 			w.WriteHeader(map[codes.Code]int{codes.Unavailable: 503, codes.Internal: 500}[status.Code(err)])
@@ -214,7 +206,10 @@ func (a *slowApp) send(who *handlerv1.Caller, message string, patience time.Dura
 		case !errors.Is(d.err, callstream.ErrPending):
 			pause := min(100*time.Millisecond<<min(len(d.failures), 6), 5*time.Second)
 			d.failures = append(d.failures, time.Since(a.began))
-			time.Sleep(max(pause, callstream.RetryAfter(d.err))) // virtual time
+			if status.Code(d.err) == codes.ResourceExhausted { // an edge passes on no other time
+				pause = max(pause, callstream.RetryAfter(d.err))
+			}
+			time.Sleep(pause) // virtual time
 		}
 	}
 	return d

@@ -6,12 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
 // slowPushes remembers the pushes that a backend has answered after their timeout. They succeed, so they soon
@@ -25,22 +22,13 @@ type slowPushes struct {
 	lines  loglimit.Allowance
 }
 
-// timedPush sends a push, and records a response that arrives after the timeout of its namespace.
-func (c call) timedPush(
-	stub client, ctx context.Context, req *handlerv1.PushRequest, opts ...grpc.CallOption, //nolint:revive // as the method
-) (*handlerv1.PushResponse, error) {
-	sent := time.Now()
-	resp, err := stub.Push(ctx, req, opts...)
-
-	took := time.Since(sent)
-	if err == nil && took > c.timeout {
-		shouldLog := c.backends.configured(c.target).slow.add(c.route, took)
-		if shouldLog {
-			c.log.WarnContext(ctx, "handler needs longer than the timeout of its namespace; raise timeout",
-				"call", c.source().String(), "took", took, "timeout", c.timeout)
-		}
+// noteSlow records a push whose response has arrived after its timeout.
+func (f *flight) noteSlow(ctx context.Context) {
+	shouldLog := f.backend.slow.add(f.route, f.took)
+	if shouldLog {
+		f.log.WarnContext(ctx, "handler needs longer than the timeout of its namespace; raise timeout",
+			"call", f.source().String(), "took", f.took, "timeout", f.timeout)
 	}
-	return resp, err
 }
 
 // add records a slow push, and reports whether to log it.
@@ -71,7 +59,7 @@ func (s *slowPushes) findings(target string) []*adminv1.Finding {
 		Subject: target,
 		Text: fmt.Sprintf("%s took %s, but the timeout of the namespace is %s",
 			s.route.source(), s.took.Round(time.Millisecond), s.route.timeout),
-		Meaning: fmt.Sprintf("The sender of such a push receives timeout, and send calls the handler a second time. "+
+		Meaning: fmt.Sprintf("The sender of such a push receives timeout, and its channel's later pushes wait. "+
 			"Such pushes: %d, the latest %s ago.", s.count, time.Since(s.latest).Round(time.Second)),
 		Advice: raiseTimeout,
 	})

@@ -8,8 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/skein-mesh/skein/internal/callstream"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/internal/checks"
 )
 
 func TestAPushThatIsAnsweredLateNamesTheTimeout(t *testing.T) {
@@ -20,14 +19,9 @@ func TestAPushThatIsAnsweredLateNamesTheTimeout(t *testing.T) {
 			time.Sleep(<-needs) // virtual time
 			return nil
 		}})
-		conn, err := w.backend("passthrough:///chat:1").connection()
-		w.expect(err, codes.OK)
-		r := call{Proxy: w.Proxy, route: w.routes().topic(callstream.Push, "room:1")}
 		push := func(d time.Duration) {
 			needs <- d
-			backend := client{ChannelHandlerClient: handlerv1.NewChannelHandlerClient(conn)}
-			_, err := r.timedPush(backend, t.Context(), pushTo("room:1", false))
-			w.expect(err, codes.OK)
+			w.expect(w.call(t.Context(), "push", "room:1"), codes.OK)
 		}
 		push(time.Second)
 		if got := w.Findings(); len(got) > 0 {
@@ -36,7 +30,7 @@ func TestAPushThatIsAnsweredLateNamesTheTimeout(t *testing.T) {
 		push(7 * time.Second)
 		push(7 * time.Second)
 		const want = "took 7s, but the timeout of the namespace is 2s"
-		if got := w.Findings(); len(got) != 1 || !strings.Contains(got[0].GetText(), want) {
+		if got := w.finding(checks.HandlerSlow); !strings.Contains(got.GetText(), want) {
 			t.Errorf("got %v, want %q", got, want)
 		}
 		time.Sleep(reportTime) // virtual time

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ func (a *slowApp) expectSeen(want ...string) {
 	}
 }
 
-func TestASlowMessageArrivesOnceWithTwoWorkers(t *testing.T) {
+func TestASlowMessageArrivesOnceWithOneCall(t *testing.T) {
 	for _, work := range []time.Duration{5001 * time.Millisecond, 10 * second, 30 * second, 57 * second} {
 		t.Run(work.String(), func(t *testing.T) {
 			overBoth(t, 2, takes(work), func(t *testing.T, a *slowApp) {
@@ -41,14 +42,13 @@ func TestASlowMessageArrivesOnceWithTwoWorkers(t *testing.T) {
 					if d.err != nil || d.took > work+6*second || len(d.failures) > 1 {
 						t.Errorf("%s: %+v", message, d)
 					}
-					if runs, workers := a.load(message); runs > 2 || workers > 2 {
+					if runs, workers := a.load(message); runs != 1 || workers != 1 {
 						t.Errorf("%s ran %d times, on up to %d workers", message, runs, workers)
 					}
 				}
 				time.Sleep(2 * time.Minute) // virtual time
 				a.expectSeen("slow 1", "fast", "slow 2")
-				// A message takes a place of handler_calls until its timeout, so two of them can fill both.
-				if slowest := stop(); slowest > 5*second {
+				if slowest := stop(); slowest > second {
 					t.Errorf("another user waited %s", slowest)
 				}
 			})
@@ -59,7 +59,7 @@ func TestASlowMessageArrivesOnceWithTwoWorkers(t *testing.T) {
 func TestManySlowMessagesArrive(t *testing.T) {
 	for _, others := range []bool{false, true} {
 		t.Run(fmt.Sprint("other traffic ", others), func(t *testing.T) {
-			overBoth(t, DefaultCalls, takes(20*second), func(t *testing.T, a *slowApp) {
+			overBoth(t, manyCalls, takes(20*second), func(t *testing.T, a *slowApp) {
 				if others {
 					stop := a.chatter()
 					defer func() {
@@ -73,45 +73,18 @@ func TestManySlowMessagesArrive(t *testing.T) {
 					senders.Go(func() {
 						message := fmt.Sprint("slow ", i)
 						d := a.send(as(message, i), message, 10*time.Minute)
-						if runs, _ := a.load(message); d.err != nil || runs > 3 {
+						if runs, _ := a.load(message); d.err != nil || runs != 1 {
 							t.Errorf("%s ran %d times: %+v", message, runs, d)
 						}
 					})
 				}
 				senders.Wait()
-				if took := time.Since(a.began); len(a.seen()) != 50 || took > 2*time.Minute {
+				if took := time.Since(a.began); len(a.seen()) != 50 || took > 21*second {
 					t.Errorf("%d messages were published after %s", len(a.seen()), took)
 				}
 			})
 		})
 	}
-}
-
-func TestTheRetryAfterALostResponseDoesNotWait(t *testing.T) {
-	lostOnce := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-		return map[int]time.Duration{1: never}[n], nil, nil
-	}
-	overBoth(t, 1, lostOnce, func(t *testing.T, a *slowApp) {
-		if d := a.send(as("ann", 1), "m", time.Minute); d.err != nil || d.took != 5100*time.Millisecond {
-			t.Errorf("got %+v", d)
-		}
-		a.expectSeen("m")
-	})
-}
-
-func TestALateResponseAddsOnlyTheBroadcastsThatAreMissing(t *testing.T) {
-	behave := func(message string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-		if message == "question" && n == 1 {
-			return 20 * second, broadcasts("question", "answer"), nil
-		}
-		return 0, nil, nil
-	}
-	withSlowApp(t, "http", 8, behave, func(_ *testing.T, a *slowApp) {
-		a.send(as("ann", 1), "question", time.Minute)
-		a.send(as("ann", 1), "next", time.Minute)
-		time.Sleep(time.Minute) // virtual time
-		a.expectSeen("question", "next", "answer")
-	})
 }
 
 func TestLateBroadcastsArePublishedAfterTheSenderHasItsTimeout(t *testing.T) {
@@ -146,40 +119,6 @@ func TestAPlainPushThatHasQueuedGetsItsTimeoutInTime(t *testing.T) {
 	})
 }
 
-func TestAMessageThatNeverSucceedsIsRepeatedRarely(t *testing.T) {
-	for name, c := range map[string]struct {
-		work time.Duration
-		err  error
-		runs int // in 20 minutes
-	}{
-		"it hangs":           {never, nil, 7},
-		"a proxy gives up":   {30 * second, status.Error(codes.Unavailable, "no response"), 16},
-		"it needs 5 minutes": {5 * time.Minute, status.Error(codes.Unavailable, "failed"), 7},
-	} {
-		t.Run(name, func(t *testing.T) {
-			behave := func(message string, _ int) (time.Duration, *handlerv1.PushResponse, error) {
-				if message == "bad" {
-					return c.work, nil, c.err
-				}
-				return 0, nil, nil
-			}
-			overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
-				stop := a.chatter()
-				d := a.send(as("ann", 1), "bad", 20*time.Minute)
-				if runs, _ := a.load("bad"); d.err == nil || runs > c.runs {
-					t.Errorf("it ran %d times, and ended with %v", runs, d.err)
-				}
-				if d.failures[2] > 90*second {
-					t.Errorf("the client saw its third failure after %s", d.failures[2])
-				}
-				if slowest := stop(); slowest > 0 {
-					t.Errorf("another user waited %s", slowest)
-				}
-			})
-		})
-	}
-}
-
 func TestMessagesArriveSoonAfterAnOutage(t *testing.T) {
 	unavailable := status.Error(codes.Unavailable, "")
 	for name, during := range map[string]func(left time.Duration) (time.Duration, error){
@@ -205,8 +144,8 @@ func TestMessagesArriveSoonAfterAnOutage(t *testing.T) {
 					for i := range 12 {
 						senders.Go(func() {
 							message := fmt.Sprint("m", i)
-							// The longest pause of a client is 5 s. In a long outage, the messages also rest, and take turns.
-							if d := a.send(as(message, i), message, time.Hour); d.err != nil || d.took > outage+max(6*second, outage/10) {
+							// A message rests for up to 10 s.
+							if d := a.send(as(message, i), message, time.Hour); d.err != nil || d.took > outage+maxRest+second {
 								t.Errorf("%s: %v after %s", message, d.err, d.took)
 							}
 						})
@@ -218,28 +157,13 @@ func TestMessagesArriveSoonAfterAnOutage(t *testing.T) {
 	}
 }
 
-// Such an app cannot be told from a slow one, so the message waits for the overtime of its latest call. From the
-// third call on, it also rests.
-func TestAMessageWaitsAtMostTwoMinutesForCallsThatAnAppHasLost(t *testing.T) {
-	for _, outage := range []time.Duration{12 * second, 80 * second, 460 * second} {
-		var back time.Time
-		behave := func(string, int) (time.Duration, *handlerv1.PushResponse, error) {
-			return map[bool]time.Duration{true: never}[time.Now().Before(back)], nil, nil
-		}
-		overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
-			back = time.Now().Add(outage)
-			if d := a.send(as("ann", 1), "m", time.Hour); d.err != nil || d.took > outage+min(5*outage, 2*time.Minute) {
-				t.Errorf("after an outage of %s: %v, %s", outage, d.err, d.took)
-			}
-		})
-	}
-}
-
 func TestLostCallsDoNotBlockOtherMessages(t *testing.T) {
 	overBoth(t, 2, takes(never), func(t *testing.T, a *slowApp) {
 		a.send(as("bob", 9), "before", time.Minute)
+		var blocked sync.WaitGroup
+		defer blocked.Wait()
 		for i := range 6 {
-			go a.send(as("ann", i), fmt.Sprint("slow ", i), 40*second)
+			blocked.Go(func() { a.send(as("ann", i), fmt.Sprint("slow ", i), 40*second) })
 		}
 		time.Sleep(50 * second) // virtual time
 		if d := a.send(as("bob", 9), "fast", time.Minute); d.err != nil || d.took > 5*second || len(d.failures) > 0 {
@@ -295,7 +219,7 @@ func TestWhoReceivesALateResponse(t *testing.T) {
 
 func TestALateRejectionIsFinalOnlyOnce(t *testing.T) {
 	behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-		if n <= 2 {
+		if n == 1 {
 			return 12 * second, &handlerv1.PushResponse{Rejection: &handlerv1.Rejection{Reason: "no"}}, nil
 		}
 		return 0, nil, nil
@@ -325,22 +249,6 @@ func TestACrashIsFinalOnlyWithinTheTimeout(t *testing.T) {
 	}
 }
 
-func TestACopyThatCrashesTogetherWithTheLateCallIsNotFinal(t *testing.T) {
-	for _, copyNeeds := range []time.Duration{second, 1900 * time.Millisecond, 2 * second, 3 * second} {
-		behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-			if needs, fails := map[int]time.Duration{1: 6500 * time.Millisecond, 2: copyNeeds}[n]; fails {
-				return needs, nil, status.Error(codes.Internal, "the database does not respond")
-			}
-			return 0, nil, nil
-		}
-		withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
-			if d := a.send(as("ann", 1), "m", time.Minute); d.err != nil || d.took > 15*second {
-				t.Errorf("after %s: got %+v", copyNeeds, d)
-			}
-		})
-	}
-}
-
 func TestAnOptionEndsCallsAtTheirTimeout(t *testing.T) {
 	for ends, want := range map[bool][]string{false: {"slow plain", "slow"}, true: nil} {
 		withSlowApp(t, "http", 8, takes(7*second), func(t *testing.T, a *slowApp) {
@@ -357,177 +265,115 @@ func TestAnOptionEndsCallsAtTheirTimeout(t *testing.T) {
 	}
 }
 
-func TestTheFirstCallDecidesIfItsCopyCrashes(t *testing.T) {
-	for name, c := range map[string]struct {
-		first, copy, took time.Duration
-		want              codes.Code
-		runs              int
-	}{
-		"at once":                {30 * second, 0, 30 * second, codes.OK, 2},
-		"at a unique index":      {30 * second, 24800 * time.Millisecond, 30 * second, codes.OK, 2},
-		"after a lost first one": {never, 0, 59 * second, codes.Internal, 3},
-	} {
-		t.Run(name, func(t *testing.T) {
-			behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-				if n == 1 {
-					return c.first, nil, nil
-				}
-				return c.copy, nil, status.Error(codes.Internal, "duplicate key")
-			}
-			withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
-				d := a.send(as("ann", 1), "m", 2*time.Minute)
-				if runs, _ := a.load("m"); status.Code(d.err) != c.want || d.took != c.took || runs != c.runs {
-					t.Errorf("it ran %d times: %+v", runs, d)
-				}
-			})
-		})
+func TestAMessageArrivesWithin75SecondsAfterItsRequestWasLost(t *testing.T) {
+	lostOnce := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+		return map[int]time.Duration{1: never, 2: 4900 * time.Millisecond}[n], nil, nil
 	}
-}
-
-func TestACopyThatSucceedsOutweighsTheRejectionOfTheFirstCall(t *testing.T) {
-	behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-		if n == 1 {
-			return 6 * second, &handlerv1.PushResponse{Rejection: &handlerv1.Rejection{Reason: "duplicate"}}, nil
-		}
-		return 3 * second, nil, nil
-	}
-	withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
-		if d := a.send(as("ann", 1), "m", time.Minute); d.resp.GetReply().GetStatus() != "ok" {
-			t.Errorf("got %+v", d)
+	overBoth(t, 1, lostOnce, func(t *testing.T, a *slowApp) {
+		d := a.send(as("ann", 1), "m", 5*time.Minute)
+		if runs, _ := a.load("m"); d.err != nil || d.took > 75*second || runs != 2 {
+			t.Errorf("got %+v with %d calls, want a success within 75 s with two", d, runs)
 		}
 		a.expectSeen("m")
 	})
 }
 
-func TestTheRetryAfterALostCallHasItsWholeTimeout(t *testing.T) {
-	lostOnce := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-		return map[int]time.Duration{1: never, 2: 4900 * time.Millisecond}[n], nil, nil
-	}
-	for _, calls := range []int{1, 8} {
-		overBoth(t, calls, lostOnce, func(t *testing.T, a *slowApp) {
-			if d := a.send(as("ann", 1), "m", time.Minute); d.err != nil || d.took != 10*second {
-				t.Errorf("got %+v", d)
-			}
-		})
-	}
-}
-
-func TestBlockedMessagesDoNotTakeTheRetryOfALostCall(t *testing.T) {
-	behave := func(message string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-		hangs := strings.HasPrefix(message, "blocked") || message == "m" && n == 1
-		return map[bool]time.Duration{true: never}[hangs], nil, nil
-	}
-	withSlowApp(t, "http", DefaultCalls, behave, func(t *testing.T, a *slowApp) {
-		defer a.chatter()()
-		var blocked sync.WaitGroup
-		defer blocked.Wait()
-		for i := range 8 {
-			blocked.Go(func() { a.send(as("bob", i), fmt.Sprint("blocked ", i), time.Minute) })
-		}
-		time.Sleep(3 * second) // virtual time
-		if d := a.send(as("ann", 9), "m", time.Minute); d.err != nil || d.took > 13*second {
-			t.Errorf("got %+v", d)
-		}
-	})
-}
-
-func TestBlockedMessagesDoNotKeepTheRoomForGood(t *testing.T) {
-	behave := func(message string, _ int) (time.Duration, *handlerv1.PushResponse, error) {
-		return map[byte]time.Duration{'b': never, 'm': 8 * second}[message[0]], nil, nil
-	}
-	for _, begins := range []time.Duration{20 * second, 100 * second, 195 * second} {
-		withSlowApp(t, "http", DefaultCalls, behave, func(t *testing.T, a *slowApp) {
-			var users sync.WaitGroup
-			defer users.Wait()
-			stop := a.chatter()
-			for i := range 6 {
-				users.Go(func() { a.send(as("bob", i), fmt.Sprint("blocked ", i), 8*time.Minute) })
-			}
-			time.Sleep(begins) // virtual time
-			stop()
-			users.Go(func() {
-				time.Sleep(second) // virtual time
-				if d := a.send(as("ann", 9), "m", 5*time.Minute); d.err != nil || d.took > 90*second {
-					t.Errorf("after %s: got %+v", begins, d)
-				}
-			})
-			time.Sleep(10 * second) // virtual time
-			defer a.chatter()()
-			users.Wait()
-		})
-	}
-}
-
-func TestAMessageThatNeedsMinutesArrivesAndOnlyOneCallPassesAMinute(t *testing.T) {
-	withSlowApp(t, "http", DefaultCalls, takes(100*second), func(t *testing.T, a *slowApp) {
-		defer a.chatter()()
-		var senders sync.WaitGroup
-		for i := range 2 {
-			senders.Go(func() { a.send(as("ann", i), fmt.Sprint("slow ", i), time.Hour) })
-		}
-		var arrivals []time.Time
-		for len(arrivals) < 2 && time.Since(a.began) < time.Hour {
-			if time.Sleep(second); len(a.seen()) > len(arrivals) { // virtual time
-				arrivals = append(arrivals, time.Now())
-			}
-		}
-		if senders.Wait(); len(arrivals) < 2 || arrivals[1].Sub(arrivals[0]) < time.Minute {
-			t.Errorf("they arrived at %v", arrivals)
-		}
-	})
-}
-
-func TestTheRetryAfterALateCrashHasItsPause(t *testing.T) {
-	for asked, want := range map[time.Duration]time.Duration{0: second, 30 * second: 30 * second} {
-		calls := make(chan time.Time, 100)
+func TestAMessageRestsAfterALateFailure(t *testing.T) {
+	for name, c := range map[string]struct{ work, asked, want time.Duration }{
+		"for as long as its call took": {work: 8 * second, want: 8 * second},
+		"for at most 10 s":             {work: 30 * second, want: 10 * second},
+		"as the handler asks":          {work: 8 * second, asked: 30 * second, want: 30 * second},
+		"for at most a minute":         {work: 8 * second, asked: time.Hour, want: time.Minute},
+	} {
 		behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-			calls <- time.Now()
-			if n > 2 {
+			if n > 1 {
 				return 0, nil, nil
 			}
-			return 8 * second, nil, callstream.WithRetry(status.New(codes.Internal, "the database does not respond"), asked)
+			return c.work, nil, callstream.WithRetry(status.New(codes.Internal, "the database does not respond"), c.asked)
 		}
 		withSlowApp(t, "grpc", 8, behave, func(t *testing.T, a *slowApp) {
-			a.send(as("ann", 1), "m", 2*time.Minute)
-			var began []time.Time
-			for len(calls) > 0 {
-				began = append(began, <-calls)
-			}
-			if len(began) != 3 || began[2].Sub(began[1]) < 8*second+want {
-				t.Errorf("Retry-After %s: the calls began at %v", asked, began)
+			if d := a.send(as("ann", 1), "m", 5*time.Minute); d.err != nil || d.took != c.work+c.want {
+				t.Errorf("%s: got %+v, want a success after %s", name, d, c.work+c.want)
 			}
 		})
 	}
 }
 
-func TestTheRetriesOfAHopelessMessageDoNotWait(t *testing.T) {
-	withSlowApp(t, "http", 8, takes(never), func(t *testing.T, a *slowApp) {
-		a.send(as("ann", 1), "slow", 90*second)
-		began := time.Now()
-		_, err := a.once(as("ann", 1), "slow", true)
-		if took := time.Since(began); status.Code(err) != codes.DeadlineExceeded || took > 0 {
-			t.Errorf("got %v after %s", err, took)
+// push makes a plain push like an edge, which asks again while the router holds it back.
+func (a *slowApp) push(who *handlerv1.Caller, message string) error {
+	for {
+		if _, err := a.once(who, message, false); !errors.Is(err, callstream.ErrPending) {
+			return err
+		}
+	}
+}
+
+func TestAPushWaitsForTheSlowOneOfItsChannel(t *testing.T) {
+	for _, work := range []time.Duration{5001 * time.Millisecond, 9400 * time.Millisecond, 40 * second} {
+		overBoth(t, 8, takes(work), func(t *testing.T, a *slowApp) {
+			a.expect(a.push(as("ann", 1), "slow"), codes.DeadlineExceeded)
+
+			elsewhere := as("ann", 1)
+			elsewhere.Topic = "room:2"
+			began := time.Now()
+			a.expect(a.push(elsewhere, "chatter"), codes.OK)
+			if took := time.Since(began); took > second {
+				t.Errorf("a push of another channel took %s", took)
+			}
+
+			a.expect(a.push(as("ann", 1), "next"), codes.OK)
+			a.expectSeen("slow", "next")
+		})
+	}
+}
+
+func TestLateCallsKeepTheirPlaces(t *testing.T) {
+	overBoth(t, 4, takes(20*second), func(t *testing.T, a *slowApp) {
+		var users sync.WaitGroup
+		for i := range 22 {
+			users.Go(func() {
+				time.Sleep(time.Duration(i) * second) // virtual time
+				a.push(as(fmt.Sprint("u", i), i), "slow")
+			})
+		}
+		users.Wait()
+		if _, workers := a.load(""); workers != 4 {
+			t.Errorf("the app had up to %d requests, want 4", workers)
 		}
 	})
 }
 
-func TestSlowPushesAreBoundedAndForgotten(t *testing.T) {
-	withSlowApp(t, "http", DefaultCalls, takes(never), func(t *testing.T, a *slowApp) {
-		var most int64
-		for i := range 1500 {
-			go a.once(as("ann", i), fmt.Sprint("slow ", i), true)
-			go a.once(as("bob", i), "fast", false)
-			time.Sleep(20 * time.Millisecond) // virtual time
-			most = max(most, a.gate.late.Load())
+func TestOneUserWithBlockedChannelsLeavesHalfOfThePlaces(t *testing.T) {
+	overBoth(t, 4, takes(never), func(t *testing.T, a *slowApp) {
+		for i := range 12 {
+			go a.push(as("ann", i), "slow")
 		}
-		if most != DefaultCalls-1 {
-			t.Errorf("up to %d calls were late", most)
+		time.Sleep(6 * second) // virtual time
+		stop := a.chatter()
+		time.Sleep(30 * second) // virtual time
+		if slowest, late := stop(), a.gate.late.Load(); slowest > second || late != 2 {
+			t.Errorf("another user waited %s beside %d late calls, want no wait beside two", slowest, late)
+		}
+	})
+}
+
+func (a *slowApp) expectNothingKept() {
+	a.t.Helper()
+	ps := &a.pushes
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if n := len(ps.byKey) + len(ps.byChannel) + ps.kept.Len(); n > 0 || ps.keptBytes != 0 || a.gate.count.Load() > 0 {
+		a.t.Errorf("%d entries with %d bytes, and %d calls are left", n, ps.keptBytes, a.gate.count.Load())
+	}
+}
+
+func TestSlowPushesAreForgotten(t *testing.T) {
+	withSlowApp(t, "http", 16, takes(never), func(t *testing.T, a *slowApp) {
+		for i := range 100 {
+			go a.once(as(fmt.Sprint("u", i), i), fmt.Sprint("slow ", i), i%2 == 0)
+			time.Sleep(second) // virtual time
 		}
 		time.Sleep(4 * time.Minute) // virtual time
-		a.keyed.mu.Lock()
-		defer a.keyed.mu.Unlock()
-		if len(a.keyed.byKey) > 0 || a.keyed.bytes != 0 || a.gate.count.Load() > 0 {
-			t.Errorf("%d pushes with %d bytes, and %d calls are left", len(a.keyed.byKey), a.keyed.bytes, a.gate.count.Load())
-		}
+		a.expectNothingKept()
 	})
 }

@@ -59,7 +59,7 @@ func TestSpanShowsTheWaitForAHandler(t *testing.T) {
 }
 
 func TestTheRetryOfASlowPushLinksToTheCallThatPublishedIt(t *testing.T) {
-	retries := map[string]time.Duration{"it makes a second call": 6 * second, "it finds the result": 9 * second}
+	retries := map[string]time.Duration{"it waits for the call": 6 * second, "it finds the result": 9 * second}
 	for name, after := range retries {
 		t.Run(name, func(t *testing.T) {
 			withSlowApp(t, "http", 8, takes(7*second), func(t *testing.T, a *slowApp) {

@@ -39,7 +39,7 @@ type gate struct {
 	stopping chan struct{} // is closed when refusing is set
 	running  sync.WaitGroup
 	count    atomic.Int64  // the calls in running, whose number a WaitGroup does not reveal
-	late     atomic.Int64  // of these, the ones in overtime
+	late     atomic.Int64  // of these, the ones for which nobody waits any more
 	ended    atomic.Uint64 // the calls that have left
 }
 

@@ -514,12 +514,12 @@ type HandlerState struct {
 	Uses []string `protobuf:"bytes,2,rep,name=uses,proto3" json:"uses,omitempty"`
 	// Condition tells a saturated handler from a broken one.
 	Condition HandlerCondition `protobuf:"varint,3,opt,name=condition,proto3,enum=skein.fleet.v1.HandlerCondition" json:"condition,omitempty"`
-	// Capacity is the number of concurrent calls that the router allows now. Below 1, it pauses
-	// between two calls.
+	// Capacity is the number of concurrent calls that the router allows. It equals the ceiling,
+	// except at a router of 0.15.0, which estimates it.
 	Capacity float64 `protobuf:"fixed64,4,opt,name=capacity,proto3" json:"capacity,omitempty"`
-	// Ceiling is the option handler_calls, which the capacity never exceeds.
+	// Ceiling is the option handler_calls for this handler.
 	Ceiling uint32 `protobuf:"varint,5,opt,name=ceiling,proto3" json:"ceiling,omitempty"`
-	// InFlight is the number of calls that the handler probably works on.
+	// InFlight is the number of open calls, including pushes that have timed out.
 	InFlight uint32 `protobuf:"varint,6,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
 	// Rate is the number of calls per second that the capacity allows; 0 before the first response.
 	Rate float64 `protobuf:"fixed64,7,opt,name=rate,proto3" json:"rate,omitempty"`

@@ -104,9 +104,7 @@ type HandlerCall struct {
 	PushKey []byte `protobuf:"bytes,10,opt,name=push_key,json=pushKey,proto3" json:"push_key,omitempty"`
 	// WaitedUs is the time for which the call has waited at the edge, in microseconds. It shortens
 	// the wait at the router.
-	WaitedUs int64 `protobuf:"varint,11,opt,name=waited_us,json=waitedUs,proto3" json:"waited_us,omitempty"`
-	// Behind is the router's share of the calls that still wait at the edge.
-	Behind        int64 `protobuf:"varint,12,opt,name=behind,proto3" json:"behind,omitempty"`
+	WaitedUs      int64 `protobuf:"varint,11,opt,name=waited_us,json=waitedUs,proto3" json:"waited_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,13 +205,6 @@ func (x *HandlerCall) GetPushKey() []byte {
 func (x *HandlerCall) GetWaitedUs() int64 {
 	if x != nil {
 		return x.WaitedUs
-	}
-	return 0
-}
-
-func (x *HandlerCall) GetBehind() int64 {
-	if x != nil {
-		return x.Behind
 	}
 	return 0
 }
@@ -396,8 +387,8 @@ type HandlerFailure struct {
 	RetryAfterUs int64 `protobuf:"varint,3,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
 	// Unsent is set if no handler has received the call, and another router may accept it.
 	Unsent bool `protobuf:"varint,4,opt,name=unsent,proto3" json:"unsent,omitempty"`
-	// Pending is set with DEADLINE_EXCEEDED for a repeated push whose handler still works on it. The
-	// edge may repeat the call at once: it waits for that result, and does not reach the handler.
+	// Pending is set with DEADLINE_EXCEEDED for a push that has waited for an earlier call of its
+	// channel or its key, and was not sent. The edge may repeat the call at once.
 	Pending       bool `protobuf:"varint,5,opt,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -475,7 +466,7 @@ const file_skein_mesh_v1_calls_proto_rawDesc = "" +
 	"\x19skein/mesh/v1/calls.proto\x12\rskein.mesh.v1\x1a\x18skein/mesh/v1/mesh.proto\"e\n" +
 	"\x13CallHandlersRequest\x120\n" +
 	"\x05calls\x18\x01 \x03(\v2\x1a.skein.mesh.v1.HandlerCallR\x05calls\x12\x1c\n" +
-	"\tcancelled\x18\x02 \x03(\x04R\tcancelled\"\xcd\x02\n" +
+	"\tcancelled\x18\x02 \x03(\x04R\tcancelled\"\xbb\x02\n" +
 	"\vHandlerCall\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12\x18\n" +
@@ -490,9 +481,8 @@ const file_skein_mesh_v1_calls_proto_rawDesc = "" +
 	"\x0ehandler_digest\x18\b \x01(\fR\rhandlerDigest\x12\x19\n" +
 	"\bpush_key\x18\n" +
 	" \x01(\fR\apushKey\x12\x1b\n" +
-	"\twaited_us\x18\v \x01(\x03R\bwaitedUs\x12\x16\n" +
-	"\x06behind\x18\f \x01(\x03R\x06behindJ\x04\b\t\x10\n" +
-	"\"\x8b\x01\n" +
+	"\twaited_us\x18\v \x01(\x03R\bwaitedUsJ\x04\b\t\x10\n" +
+	"J\x04\b\f\x10\r\"\x8b\x01\n" +
 	"\x14CallHandlersResponse\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.skein.mesh.v1.HandlerResultR\aresults\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12'\n" +

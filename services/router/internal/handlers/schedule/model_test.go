@@ -12,11 +12,13 @@ import (
 )
 
 const (
-	ms      = time.Millisecond
-	timeout = 5 * time.Second
+	ms       = time.Millisecond
+	timeout  = 5 * time.Second
+	overtime = 53 * time.Second
 )
 
-var defaults = Limits{Calls: 1024, Bytes: 32 << 20}
+// unlimited is the number of open calls at which a router without a scheduler gives up.
+const unlimited = 1024
 
 // world runs routers, an application and clients in virtual time.
 type world struct {
@@ -28,9 +30,8 @@ type world struct {
 	app     app
 	routers []*router
 
-	fixed               bool // the routers have only the ceiling
+	fixed               bool // the routers have no scheduler
 	sent, late, refused int
-	cutShort            int // pushes that the application finished within the timeout, but after the router's
 	sendings            []time.Duration
 	answers             []time.Duration // when each response came in time
 }
@@ -61,8 +62,9 @@ func newWorld(seed uint64, routers, workers int, work work) *world {
 	w := &world{random: rand.New(rand.NewPCG(seed, 1))}
 	w.start = time.Unix(1_800_000_000, 0).Add(w.within(time.Minute))
 	w.now, w.app = w.start, app{world: w, workers: workers, work: work}
+	stated := Limits{Calls: *tooHigh * ((workers + routers - 1) / routers), Bytes: 32 << 20}
 	for i := range routers {
-		w.routers = append(w.routers, &router{world: w, Scheduler: New(defaults, seed+uint64(i))})
+		w.routers = append(w.routers, &router{world: w, Scheduler: New(stated, seed+uint64(i))})
 	}
 	return w
 }
@@ -134,13 +136,9 @@ type app struct {
 	workers, busy int
 	work          work
 	queue         []func()
-	frozen        bool
-	slices        int           // times that a request queues again, as with threads or several queries
-	outside       float64       // part of the work that needs no worker, which are then a pool behind many more
-	hits          float64       // part of the calls that a cache answers, without a worker
-	hitTime       time.Duration // of these, and of calls of the kind "bypass"
+	slices        int     // times that a request queues again, as with threads or several queries
+	outside       float64 // part of the work that needs no worker, which are then a pool behind many more
 	refuses       func(c *Call) (bool, time.Duration)
-	transit       time.Duration // of a response on its way, without a worker
 }
 
 func (a *app) request(work time.Duration, done func()) {
@@ -157,7 +155,7 @@ func (a *app) occupy(work time.Duration, again int, done func()) {
 			if again > 0 {
 				a.occupy(work-slice, again-1, done)
 			} else {
-				a.respond(done)
+				done()
 			}
 		})
 	})
@@ -166,16 +164,8 @@ func (a *app) occupy(work time.Duration, again int, done func()) {
 
 func scale(d time.Duration, by float64) time.Duration { return time.Duration(float64(d) * by) }
 
-func (a *app) respond(done func()) {
-	if a.transit == 0 {
-		done()
-		return
-	}
-	a.after(a.transit, done)
-}
-
 func (a *app) next() {
-	for !a.frozen && a.busy < a.workers && len(a.queue) > 0 {
+	for a.busy < a.workers && len(a.queue) > 0 {
 		begin := a.queue[0]
 		a.queue, a.busy = a.queue[1:], a.busy+1
 		begin()
@@ -206,7 +196,6 @@ type router struct {
 	*world
 	*Scheduler
 
-	skew time.Duration // of its clock
 	wake time.Time
 	open int // calls in flight
 }
@@ -214,44 +203,29 @@ type router struct {
 // reply is the result of a call for its client.
 type reply func(ok bool, retryAfter time.Duration)
 
-func (r *router) clock() time.Time { return r.now.Add(r.skew) }
-
 // job is the owner of a call. Without work, the application decides about it.
 type job struct {
+	kind string
 	work func() time.Duration
 	done reply
-	over func(Outcome) // receives the outcome when the call has ended, also after its overtime; may be nil
-
-	close func() // ends a late call
 }
 
 func (r *router) call(class turns.Class, kind string, who turns.Caller, done reply) {
 	r.submit(class, kind, who, job{done: done})
 }
 
-// describe returns a new call. A push of the kind "send" has a key, so its client repeats it.
-func (r *router) describe(class turns.Class, kind string, who turns.Caller) *Call {
-	c := &Call{Class: class, Caller: who, Kind: Kind{Event: kind}, Bytes: 8 << 10, Timeout: timeout, Latest: r.clock().Add(timeout * 3 / 4)}
-	if class == turns.Push {
-		c.Live, c.Latest, c.Overtime = kind != "send", r.clock().Add(timeout*9/10), Overtime
-		c.Channel.Connection = who.User
-	}
-	return c
-}
-
+// submit makes a call. A push of the kind "send" has a key, so its client repeats it.
 func (r *router) submit(class turns.Class, kind string, who turns.Caller, j job) {
-	r.start(r.describe(class, kind, who), j)
-}
-
-func (r *router) start(c *Call, j job) {
-	if j.over == nil {
-		j.over = func(Outcome) {}
+	j.kind = kind
+	c := &Call{Class: class, Caller: who, Bytes: 8 << 10, Latest: r.now.Add(timeout * 3 / 4), Owner: j}
+	if class == turns.Push {
+		c.Retried, c.Latest = kind == "send", r.now.Add(timeout*9/10)
 	}
-	c.Owner = j
+
 	switch {
-	case r.fixed && r.open >= defaults.Calls:
-		r.after(ms, func() { j.over(Failed); j.done(false, 0) })
-	case r.fixed, r.Submit(r.clock(), c):
+	case r.fixed && r.open >= unlimited:
+		r.after(ms, func() { j.done(false, 0) })
+	case r.fixed, r.Submit(r.now, c):
 		r.forward(c)
 	default:
 		r.decide()
@@ -259,89 +233,72 @@ func (r *router) start(c *Call, j job) {
 }
 
 func (r *router) decide() {
-	decisions, wake := r.Decide(r.clock())
+	decisions, wake := r.Decide(r.now)
 	for _, d := range decisions {
-		switch j := d.Call.Owner.(job); {
-		case d.Close:
-			r.after(0, j.close)
-		case d.RetryAfter == 0:
+		if d.RetryAfter == 0 {
 			r.forward(d.Call)
-		default:
-			r.refused++
-			r.after(ms, func() { j.over(Failed); j.done(false, d.RetryAfter) })
+			continue
 		}
+		r.refused++
+		r.after(ms, func() { d.Call.Owner.(job).done(false, d.RetryAfter) })
 	}
-	if !wake.IsZero() && (wake.Before(r.wake) || !r.wake.After(r.clock())) {
+	if !wake.IsZero() && (wake.Before(r.wake) || !r.wake.After(r.now)) {
 		r.wake = wake
-		r.after(wake.Sub(r.clock()), r.decide)
+		r.after(wake.Sub(r.now), r.decide)
 	}
 }
 
+// forward sends a call. Its client has the result at the timeout, even if the request stays open.
 func (r *router) forward(c *Call) {
 	r.sent++
 	r.sendings = append(r.sendings, r.elapsed())
 	r.open++
-	j, sent, ended, open := c.Owner.(job), r.now, false, false
-	end := func(outcome Outcome, asked time.Duration) {
-		if ended {
+	j, replied, closed := c.Owner.(job), false, false
+
+	reply := func(ok bool, retryAfter time.Duration) {
+		if replied {
 			return
 		}
-		ended = true
+		replied = true
 		r.open--
-		if !r.fixed {
-			asked = max(asked, r.Done(r.clock(), c, outcome))
+		if ok {
+			r.answers = append(r.answers, r.elapsed())
+		}
+		r.after(ms/5, func() { j.done(ok, retryAfter) })
+	}
+	end := func(outcome Outcome, asked time.Duration) {
+		if !closed && !r.fixed {
+			asked = max(asked, r.Done(r.now, c, outcome))
 			r.decide()
 		}
-		switch outcome {
-		case Answered:
-			r.answers = append(r.answers, r.elapsed())
-		case TimedOut:
-			r.late++
-		}
-		if !open {
-			j.over(outcome)
-		}
-		r.after(ms/5, func() { j.done(outcome == Answered, asked) })
+		closed = true
+		reply(outcome == Answered, asked)
 	}
+
 	if r.app.refuses != nil {
 		if refused, asked := r.app.refuses(c); refused {
 			r.after(ms, func() { end(Busy, asked) })
 			return
 		}
 	}
-	endLate := func(answered bool) {
-		if !open {
+
+	r.after(timeout, func() {
+		if closed {
 			return
 		}
-		open = false
-		if !r.fixed {
-			r.Ended(r.clock(), c, answered)
-			r.decide()
+		r.world.late++
+		if r.fixed || c.Class != turns.Push || !r.Outlast(c) {
+			end(Failed, 0)
+			return
 		}
-		j.over(map[bool]Outcome{true: Answered, false: TimedOut}[answered])
-	}
-	j.close = func() { endLate(false) }
-	c.Owner = j
-	r.after(c.Timeout, func() {
-		if open = !ended && c.Class == turns.Push && (r.fixed || r.Outlast(r.clock(), c, math.MaxInt)); open {
-			r.after(c.Overtime, j.close)
-		}
-		end(TimedOut, 0)
+		reply(false, 0)
+		r.after(overtime, func() { end(Failed, 0) })
 	})
-	if c.Kind.Event == "bypass" || r.app.hits > 0 && r.random.Float64() < r.app.hits {
-		r.after(max(r.app.hitTime, ms), func() { end(Answered, 0) })
-	} else if c.Kind.Event != "hangs" {
-		if j.work == nil {
-			j.work = func() time.Duration { return r.app.work(r.random, c.Kind.Event) }
-		}
-		r.app.request(j.work(), func() {
-			if ended && c.Class == turns.Push && !open && r.now.Sub(sent) < timeout {
-				r.cutShort++
-			}
-			end(Answered, 0)
-			endLate(true)
-		})
+
+	if j.work == nil {
+		j.work = func() time.Duration { return r.app.work(r.random, j.kind) }
 	}
+	r.app.request(j.work(), func() { end(Answered, 0) })
 }
 
 func user(i int) turns.Caller { return turns.Caller{User: fmt.Sprint("u", i)} }

@@ -83,9 +83,7 @@ func TestAStormEndsAndPagesStayFast(t *testing.T) {
 				t.Run(fmt.Sprintf("%s, %d workers, %d routers", shape.name, workers, routers), func(t *testing.T) {
 					slowdown, median, p99 := 1.5, 100*ms, time.Second
 					if workers <= routers { // one call of each router already keeps all workers busy
-						slowdown, median, p99 = 1.6, time.Second, 3*time.Second
-					} else if workers == 2 && shape.name == "exponential" || workers == 4 && routers == 3 { // one slow call, or a second one of each router, fills the backend
-						median = 125 * ms
+						median = time.Second
 					}
 					for seed := range uint64(min(seeds(), 64/workers)) {
 						runStorm(newWorld(seed, routers, workers, shape.of(50*ms)), 50*ms, 0, false).check(t, slowdown, median, p99)
@@ -97,48 +95,21 @@ func TestAStormEndsAndPagesStayFast(t *testing.T) {
 }
 
 func TestOtherStorms(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs half a minute; make check runs it")
-	}
 	for name, c := range map[string]struct {
 		routers, workers, clients int
 		mean                      time.Duration
 		stock                     bool
-		prepare                   func(*world)
 	}{
-		"10,000 clients":     {routers: 3, workers: 8, clients: 10_000, mean: 50 * ms},
-		"stock clients":      {routers: 3, workers: 8, mean: 50 * ms, stock: true},
-		"10 ms":              {routers: 1, workers: 2, mean: 10 * ms},
-		"200 ms":             {routers: 3, workers: 16, mean: 200 * ms},
-		"clocks that differ": {routers: 3, workers: 8, mean: 50 * ms, prepare: func(w *world) { w.routers[1].skew, w.routers[2].skew = 1300*ms, 2700*ms }},
-		"nine schedulers":    {routers: 9, workers: 8, mean: 50 * ms},
-		"it was fast and erratic earlier": {routers: 1, workers: 2, mean: 50 * ms, prepare: func(w *world) {
-			slow, pause := w.app.work, ms
-			w.often(4, func() { pause = logNormal(8*ms, 1.5)(w.random, "") }) // as on a machine without free CPU time
-			w.app.work = func(r *rand.Rand, kind string) time.Duration { return exponential(pause)(r, kind) }
-			away := w.storm(250, false)
-			w.run(time.Minute, func() bool { return *away == 0 })
-			w.app.work = slow
-		}},
-		"it was fast earlier": {routers: 1, workers: 8, mean: 50 * ms, prepare: func(w *world) {
-			slow := w.app.work
-			w.app.work = constant(ms)
-			away := w.storm(1000, false)
-			w.run(time.Minute, func() bool { return *away == 0 })
-			w.app.work = slow
-		}},
+		"10,000 clients":  {routers: 3, workers: 8, clients: 10_000, mean: 50 * ms},
+		"stock clients":   {routers: 3, workers: 8, mean: 50 * ms, stock: true},
+		"10 ms":           {routers: 1, workers: 2, mean: 10 * ms},
+		"200 ms":          {routers: 3, workers: 16, mean: 200 * ms},
+		"nine schedulers": {routers: 9, workers: 8, mean: 50 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(seeds()) {
 				w := newWorld(seed, c.routers, c.workers, logNormal(c.mean, 0.2))
-				if c.prepare != nil {
-					c.prepare(w)
-				}
-				median := 2 * c.mean
-				if w.routers[c.routers-1].skew > 0 { // each router measures while the others keep their queue
-					median += c.mean / 2
-				}
-				runStorm(w, c.mean, c.clients, c.stock).check(t, 1.5, median, time.Second)
+				runStorm(w, c.mean, c.clients, c.stock).check(t, 1.5, 2*c.mean, time.Second)
 			}
 		})
 	}
@@ -172,61 +143,9 @@ func TestLargeBackendsLoseNothing(t *testing.T) {
 				w := newWorld(seed, 1, c.workers, c.work)
 				w.routers[0].flood(c.joins, turns.Join, "join", user)
 				w.routers[0].flood(c.pushes, turns.Push, "push", user)
-				expectRate(t, w, 9500*ms, 11500*ms, 0.9*c.rate)
-				expectRate(t, w, 10*time.Second, 20*time.Second, 0.9*c.rate)
+				expectRate(t, w, 500*ms, 5500*ms, 0.9*c.rate)
 			}
 		})
-	}
-}
-
-func TestABackendThatChangesIsFollowed(t *testing.T) {
-	for name, c := range map[string]struct {
-		workers int
-		mean    time.Duration
-	}{"half the workers": {8, 50 * ms}, "twice the workers": {32, 50 * ms}, "half the speed": {16, 100 * ms}, "twice the speed": {16, 25 * ms}} {
-		for _, routers := range []int{1, 3} {
-			t.Run(fmt.Sprintf("%s, %d routers", name, routers), func(t *testing.T) {
-				for seed := range uint64(seeds()) {
-					w := newWorld(seed, routers, 16, logNormal(50*ms, 0.3))
-					for _, r := range w.routers {
-						r.flood(300/routers, turns.Push, "push", user)
-					}
-					w.run(20*time.Second, nil)
-					w.app.workers, w.app.work = c.workers, logNormal(c.mean, 0.3)
-					w.run(25*time.Second, nil)
-					pages := w.app.pages(4)
-					expectRate(t, w, 25*time.Second, 40*time.Second, 0.85*float64(c.workers)/c.mean.Seconds())
-					if median := pages.quantile(0.5); median > 2*c.mean || w.late > 0 {
-						t.Errorf("pages take %s, and %d calls were late", median, w.late)
-					}
-				}
-			})
-		}
-	}
-}
-
-func TestARouterThatStartsLateGetsItsShare(t *testing.T) {
-	for seed := range uint64(seeds()) {
-		w := newWorld(seed, 3, 16, logNormal(50*ms, 0.3))
-		for i, r := range w.routers {
-			w.after(time.Duration(i/2)*20*time.Second, func() { r.flood(100, turns.Push, "push", user) })
-		}
-		w.run(30*time.Second, nil)
-		pages, shares := w.app.pages(4), make([]float64, 3)
-		w.often(10, func() {
-			for i, r := range w.routers {
-				shares[i] += r.State(w.now).Capacity
-			}
-		})
-		expectRate(t, w, 30*time.Second, 90*time.Second, 0.85*320)
-		for i, share := range shares {
-			if part := share / (shares[0] + shares[1] + shares[2]); part < 0.125 {
-				t.Errorf("router %d has %.2f of the backend", i, part)
-			}
-		}
-		if median := pages.quantile(0.5); median > 100*ms {
-			t.Errorf("pages take %s", median)
-		}
 	}
 }
 
@@ -247,30 +166,6 @@ func TestAQuietTenantBesideAFlood(t *testing.T) {
 	}
 }
 
-func TestAFewHangingCallsDelayNoOthers(t *testing.T) {
-	for _, warm := range []time.Duration{0, 10 * time.Second} {
-		w := newWorld(1, 1, 8, logNormal(20*ms, 0.3))
-		w.after(warm, func() { w.routers[0].flood(20, turns.Push, "hangs", func(int) turns.Caller { return user(1) }) })
-		took, failed := w.pushes(100, user(2))
-		if w.run(time.Minute, nil); took.quantile(0.9) > 100*ms || *failed > 0 {
-			t.Errorf("after %s: nine of ten pushes take up to %s, and %d failed", warm, took.quantile(0.9), *failed)
-		}
-	}
-}
-
-func TestABackendThatFreezesGetsFewCallsAndIsUsedAgain(t *testing.T) {
-	w := newWorld(1, 1, 8, constant(50*ms))
-	w.routers[0].flood(300, turns.Join, "join", user)
-	w.run(10*time.Second, nil)
-	w.app.frozen = true
-	if w.run(70*time.Second, nil); len(w.app.queue) > 60 {
-		t.Errorf("%d requests wait at the backend", len(w.app.queue))
-	}
-	w.app.frozen = false
-	w.app.next()
-	expectRate(t, w, 75*time.Second, 80*time.Second, 0.85*160)
-}
-
 func TestRefusalsOfTheBackend(t *testing.T) {
 	t.Run("above its workers", func(t *testing.T) {
 		w := newWorld(1, 1, 8, logNormal(50*ms, 0.3))
@@ -289,7 +184,7 @@ func TestRefusalsOfTheBackend(t *testing.T) {
 	})
 	t.Run("one event", func(t *testing.T) {
 		w := newWorld(1, 1, 8, constant(50*ms))
-		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Kind.Event == "ask", time.Minute }
+		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Owner.(job).kind == "ask", time.Minute }
 		w.routers[0].flood(10, turns.Push, "ask", user)
 		w.run(time.Second, nil)
 		took, failed := w.pushes(2, user(-1))

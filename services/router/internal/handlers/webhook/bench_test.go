@@ -32,7 +32,7 @@ func BenchmarkPush(b *testing.B) {
 	defer listener.Close()
 	go fasthttp.Serve(listener, func(c *fasthttp.RequestCtx) { c.SetBodyString(usualResponse) })
 
-	settings := &Settings{Calls: 64}
+	settings := &Settings{}
 	conn := New(&url.URL{Scheme: "http", Host: listener.Addr().String()}, Config{
 		Dial: rawio.Dialer(new(net.Dialer).DialContext), Settings: func() *Settings { return settings }, MaxResponse: 1000,
 	})

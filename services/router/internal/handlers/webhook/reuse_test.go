@@ -67,7 +67,7 @@ func TestPushesSurviveServersThatCloseWithoutNotice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
-				conn := New(&url.URL{Scheme: "http", Host: "app.test"}, Config{Dial: c.server.dial, Settings: func() *Settings { return &Settings{Calls: 8} }, MaxResponse: 100, Log: slog.New(slog.DiscardHandler)})
+				conn := New(&url.URL{Scheme: "http", Host: "app.test"}, Config{Dial: c.server.dial, Settings: func() *Settings { return &Settings{} }, MaxResponse: 100, Log: slog.New(slog.DiscardHandler)})
 				var lost int64
 				for range pushes {
 					if _, err := handlerv1.NewChannelHandlerClient(conn).Push(t.Context(), &handlerv1.PushRequest{}); err != nil {

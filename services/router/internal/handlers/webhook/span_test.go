@@ -65,7 +65,7 @@ func TestEachRequestHasASpan(t *testing.T) {
 				recorder, ctx := spantest.New(t)
 				server := &answering{responses: tc.responses}
 				conn := New(&url.URL{Scheme: "http", Host: "app.test"}, Config{
-					Dial: server.dial, Settings: func() *Settings { return &Settings{Calls: 8} },
+					Dial: server.dial, Settings: func() *Settings { return &Settings{} },
 					MaxResponse: 100, Log: slog.New(slog.DiscardHandler),
 				})
 				_, _ = handlerv1.NewChannelHandlerClient(conn).Join(ctx, &handlerv1.JoinRequest{}) // the spans have the result

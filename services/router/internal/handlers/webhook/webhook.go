@@ -25,7 +25,6 @@ type Settings struct {
 	Secrets    Secrets
 	Headers    Headers
 	FinalSlash bool // paths end with a slash
-	Calls      int  // maximum number of concurrent calls, which the caller enforces
 }
 
 // Config configures the calls to one backend.
@@ -94,9 +93,6 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	request := c.request(ctx, at, req)
 
 	return c.retries.do(ctx, !at.Repeatable, func() error {
-		if at.resent > 0 && isDetached(ctx) {
-			return tooLate(at.path)
-		}
 		defer func() { at.resent++ }()
 		return c.post(ctx, at, request, resp)
 	})
@@ -105,7 +101,7 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 // post makes one attempt. It follows no redirects.
 func (c *Conn) post(ctx context.Context, at endpoint, req pool.Request, into proto.Message) error {
 	span := beginSpan(ctx, at, &req)
-	req.Connected = beginAttempt(ctx, at)
+	req.Connected = connectedFlag(ctx)
 
 	resp, sent, err := c.pool.Send(ctx, req)
 	if err != nil {

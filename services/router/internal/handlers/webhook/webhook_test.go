@@ -116,7 +116,7 @@ func TestResponseOverHTTP2IsReadToItsEnd(t *testing.T) {
 	defer server.Close()
 	base, _ := url.Parse(server.URL)
 	conn := New(base, Config{
-		TLS: server.Client().Transport.(*http.Transport).TLSClientConfig.Clone, Settings: func() *Settings { return &Settings{Calls: 1} }, MaxResponse: 100,
+		TLS: server.Client().Transport.(*http.Transport).TLSClientConfig.Clone, Settings: func() *Settings { return &Settings{} }, MaxResponse: 100,
 	})
 	defer conn.Close()
 	for range 2 { // on a new connection, and on a reused one
