@@ -106,14 +106,13 @@ func TestServersLoseNoMorePushesThanWithTheRelease(t *testing.T) {
 			sides := untraced.startBoth(t, routes{targets: targets, trusted: b.file("cert.pem")})
 
 			var busy, aimed, restarted [2]sync.Map
-			crowd := gather(t, sides, "near", 8)
-			together(crowd, func(n int, c *client) {
+			together(gather(t, sides, "near", 8), func(n int, c *client) {
 				for range 100 {
 					c.record(&busy[n%2], "busy")
 				}
 			})
 			together(gather(t, sides, "far", 3), func(n int, c *client) { c.aim(&aimed[n%2], s.closes, n/2) })
-			s.restartUnder(t, server, crowd, &restarted)
+			s.restartUnder(t, server, gather(t, sides, "near", 8), &restarted)
 
 			count := func(results *[2]sync.Map) (found failures) {
 				for i, side := range sides {

@@ -124,6 +124,10 @@ func (p *Pool) Close() {
 	defer p.unlock()
 
 	p.stopDials()
+	p.retireReady()
+}
+
+func (p *Pool) retireReady() {
 	for _, c := range slices.Clone(p.ready) {
 		p.retire(c)
 	}

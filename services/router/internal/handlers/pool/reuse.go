@@ -79,8 +79,14 @@ func (p *Pool) record(c *conn, r result, abandoned bool, now time.Time) {
 	p.epoch++ // the other connections may lead to the same vanished machine
 
 	lost := !r.unsent && !abandoned
-	if lost && c.streams == nil && c.served == 2 {
-		p.shares = false
+	if !lost || c.streams != nil {
+		return
+	}
+
+	// A server that stops can leave its other connections open without serving them.
+	p.shares = false
+	p.retireReady()
+	if c.served == 2 {
 		p.aloneUntil = now.Add(aloneTime)
 	}
 }

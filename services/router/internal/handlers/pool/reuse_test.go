@@ -224,6 +224,23 @@ func TestLostSecondRequestEndsReuseForTenMinutes(t *testing.T) {
 	})
 }
 
+func TestLostRequestEndsTheIdleConnections(t *testing.T) {
+	inWorld(t, "http https", func(w *world) {
+		server := w.used()
+		w.answer(server, w.post())
+		result := w.post()
+		receive(server)
+		idle := w.used()
+
+		server.Close()
+		expectMatch(w.t, <-result, "lost: ", "")
+		expect(w.t, untilClosed(idle), 0)
+
+		next := w.used()
+		w.answer(next, w.post())
+	})
+}
+
 func TestRestartDoesNotEndReuse(t *testing.T) {
 	inWorld(t, "http https", func(w *world) {
 		old, _ := w.answerSilently()
