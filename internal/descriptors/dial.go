@@ -12,28 +12,6 @@ import (
 // ErrLimit means that the budget has no descriptor for another outgoing connection.
 var ErrLimit = errors.New("the process is at its limit of descriptors, raise it (ulimit -n) or add members")
 
-// Spare returns how many further connections [Limiter.Dial] could open now, roughly. A nil Limiter has no limit.
-func (l *Limiter) Spare() int {
-	if l == nil {
-		return Unlimited().Connections
-	}
-
-	b := l.budget()
-	room := l.pool(b)
-	if l.clients != nil {
-		room -= int64(l.clients())
-	}
-
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	room -= l.open
-	room -= b.keptFree(l.dialed.open) // for the groups that have fewer connections
-	if l.clients == nil {             // the process has members, whose connections need the rest
-		room = min(room, b.maxDialed()-l.dialed.open)
-	}
-	return int(max(room, 0))
-}
-
 // maxDialed returns how many connections a process with members may open.
 func (b Budget) maxDialed() int64 { return int64(b.Connections - b.Connections/4) }
 

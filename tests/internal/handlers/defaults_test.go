@@ -112,7 +112,7 @@ func TestServersLoseNoMorePushesThanWithTheRelease(t *testing.T) {
 				}
 			})
 			together(gather(t, sides, "far", 3), func(n int, c *client) { c.aim(&aimed[n%2], s.closes, n/2) })
-			s.restartUnder(t, server, gather(t, sides, "near", 8), &restarted)
+			s.restartUnder(t, server, gather(t, sides, "near", 9), &restarted)
 
 			count := func(results *[2]sync.Map) (found failures) {
 				for i, side := range sides {
@@ -173,7 +173,8 @@ func (s site) restartUnder(t *testing.T, server *process.Process, crowd []*clien
 	defer pushing.Wait()
 	defer close(over)
 
-	for n, c := range crowd {
+	probe := crowd[0]
+	for n, c := range crowd[2:] { // the sides keep their turns
 		pushing.Go(func() {
 			random := rand.New(rand.NewPCG(*seed, uint64(n)))
 			for {
@@ -188,6 +189,7 @@ func (s site) restartUnder(t *testing.T, server *process.Process, crowd []*clien
 	}
 
 	const settled = 3 * time.Second // the release shares connections after 2 s
+	serves := func() bool { return succeeded(probe.call(probe.topic, "probe", respond(200, replyOK))) }
 	for range 3 {
 		<-time.After(settled)
 		if s.restart == syscall.SIGTERM {
@@ -196,7 +198,10 @@ func (s site) restartUnder(t *testing.T, server *process.Process, crowd []*clien
 		} else {
 			must(t, server.Cmd.Process.Signal(s.restart))
 		}
+
+		// A server that is still starting would die of the next signal.
+		<-time.After(settled)
+		process.Eventually(t, 2*process.Patience, s.name+" serves again", serves)
 	}
-	<-time.After(settled)
 	server.Alive(t)
 }

@@ -293,7 +293,8 @@ func FuzzResponsesAreThoseOfNetHTTP(f *testing.F) {
 		}
 		usualVersion := want.Version == "1.1" || want.Version == "1.0"
 		if usualVersion && got.response.BodyErr == nil && want.BodyErr == nil {
-			expect(t, fmt.Sprintf("%d %q", got.response.Status, got.response.Body), fmt.Sprintf("%d %q", want.Status, want.Body))
+			expect(t, got.response.Status, want.Status)
+			expect(t, string(got.response.Body), string(want.Body))
 		}
 	})
 }

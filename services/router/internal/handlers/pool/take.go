@@ -150,7 +150,8 @@ func (p *Pool) release(c *conn, r result, abandoned bool) {
 	c.idleSince = now
 	p.record(c, r, abandoned, now)
 
-	spent := c.streams == nil && (!r.reusable || p.keepsNoMore(now)) // a failed stream of HTTP/2 leaves its connection open
+	// A failed stream of HTTP/2 leaves its connection open.
+	spent := c.streams == nil && (!r.reusable || p.keepsNoMore(now))
 	if spent {
 		p.retire(c)
 		return
