@@ -62,7 +62,7 @@ const maxLosses = 20
 
 // conclude adds up the results of the subscribers and summarizes them.
 func (r *Result) conclude() {
-	away := 0
+	away, unserved := 0, 0
 	for _, s := range r.Subscribers {
 		r.Lost += s.Lost
 		r.Duplicated += s.Duplicated
@@ -74,6 +74,9 @@ func (r *Result) conclude() {
 		r.CatchUp = max(r.CatchUp, s.CatchUp)
 		if !s.Connected {
 			away++
+		}
+		if s.Received == 0 && r.Acknowledged > 0 { // for example, because its channels end at each message
+			unserved++
 		}
 	}
 
@@ -87,6 +90,7 @@ func (r *Result) conclude() {
 		{r.Reordered, "messages arrived in another order than they were sent"},
 		{r.Gaps, "messages have a position that does not follow the one before"},
 		{away, "clients have not reconnected"},
+		{unserved, "clients have received no message"},
 	} {
 		if p.count > 0 {
 			problems = append(problems, fmt.Sprintf("%d %s", p.count, p.what))

@@ -15,6 +15,7 @@ func TestResultOfARun(t *testing.T) {
 		"a message is missing":    {Result{Published: 9, Acknowledged: 9, Subscribers: []Subscriber{fine, {Connected: true, Received: 8, Lost: 1}}}, false},
 		"a message arrived twice": {Result{Published: 9, Acknowledged: 9, Subscribers: []Subscriber{{Connected: true, Received: 9, Duplicated: 1}}}, false},
 		"a position is missing":   {Result{Published: 9, Acknowledged: 9, Subscribers: []Subscriber{{Connected: true, Received: 9, Gaps: 1}}}, false},
+		"a client missed all":     {Result{Published: 9, Acknowledged: 9, Subscribers: []Subscriber{fine, {Connected: true, Missed: 9}}}, false},
 		"a client is gone":        {Result{Published: 9, Acknowledged: 9, Subscribers: []Subscriber{fine, {Received: 9}}}, false},
 	} {
 		if test.run.conclude(); test.run.OK != test.ok {
