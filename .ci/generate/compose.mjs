@@ -16,7 +16,7 @@ const setByFiles = [
   /_(file|ca)$/,
 ];
 
-/** @type {Record<string, string>} The fleet for development has none of these defaults. */
+/** @type {Record<string, string>} */
 const defaults = {
   // Compose cannot set a variable for one profile. With #optional, services record no traces until the
   // name of the collector exists, so the profile "observability" is all that tracing needs.
@@ -92,7 +92,7 @@ const copies = (name, variables) => [
 
 /** @type {(service: string, names: string[]) => string[]} Gives a service the variables of these lists. */
 function definition(service, names) {
-  const conditional = Object.entries(names.includes("common") ? neverEmpty : {})
+  const conditional = Object.entries(neverEmpty)
     .map(([suffix, variable]) => `common\${${variable}:+${suffix}}`);
 
   return [
@@ -116,5 +116,4 @@ write("options.yaml", "Copies the options of your shell or of .env, so that the 
   ...definition("presence", ["common", "presence"]),
   ...definition("edge", ["common", "edge", "demo"]),
   ...definition("outbox", ["common", "outbox"]),
-  ...services.flatMap((service) => definition(`develop-${service}`, [service])),
 ]);

@@ -9,14 +9,14 @@
 # Beside this file:
 #
 #   valkey.yaml      add it with -f, and the histories survive crashes
-#   reload.yaml      add it with -f, and the rules are in a file that you can change without a restart
 #   options.yaml     is always loaded; with env/, it passes options such as SKEIN_CHECK_ORIGIN from your
 #                    shell or .env to the services
-#   init             creates a fleet for your own application; the keys of this demo are public
 #   replace, scale   update and resize a running fleet; another "up" would stop all routers at once
-#   develop/         a smaller fleet for developing a backend
 #
-# Give every command the same -f options. docs/compose.md explains these files and the others.
+# Give every command the same -f options. The keys of this demo are public, so for your own application,
+# create a project with "skein init". See docs/compose.md.
+
+include: [../observability/compose.yaml]
 
 x-build: &build
   context: ../..
@@ -56,9 +56,17 @@ x-fleet: &fleet
 # Routers and presence instances find each other by gossip.
 x-member: &member
   <<: *fleet
-  SKEIN_CONFIG: /run/secrets/fleet
+  SKEIN_CONFIG: /etc/skein/fleet.yaml
   SKEIN_GOSSIP: ":7946"
   SKEIN_JOIN: router:7946,presence:7946
+
+# The mount of a single file would keep the old one when an editor replaces it. If SKEIN_SECRET still names such a
+# file, Compose fails, instead of using the public key.
+x-secrets: &secrets
+  type: bind
+  source: ${SKEIN_SECRETS:-./secrets}
+  target: /etc/skein
+  read_only: ${SKEIN_SECRET:+replace SKEIN_SECRET by SKEIN_SECRETS, a folder with the file fleet.yaml. }true
 
 # The command line, the dashboard and the outbox reader call the fleet with these.
 x-operator: &operator
@@ -80,6 +88,7 @@ x-keys: &keys
   healthcheck: {disable: true}
   network_mode: none
   mem_limit: 64m
+  x-version: ${needs_compose:+Skein needs Docker Compose 2.35 or later}   # Compose 1 fails here, and prints it
 
 services:
   keys-router:
@@ -127,8 +136,7 @@ services:
       SKEIN_ADMIN: ":5001"
       SKEIN_TLS_CERT: /certs/router.crt
       SKEIN_TLS_KEY: /certs/router.key
-    secrets: [fleet]
-    volumes: ["router-certs:/certs:ro"]
+    volumes: [*secrets, "router-certs:/certs:ro"]
     networks: [mesh]
     depends_on:
       keys: {condition: service_completed_successfully}
@@ -151,8 +159,7 @@ services:
       SKEIN_ADMIN: ":6001"
       SKEIN_TLS_CERT: /certs/presence.crt
       SKEIN_TLS_KEY: /certs/presence.key
-    secrets: [fleet]
-    volumes: ["presence-certs:/certs:ro"]
+    volumes: [*secrets, "presence-certs:/certs:ro"]
     networks: [mesh]
     depends_on:
       keys: {condition: service_completed_successfully}
@@ -193,7 +200,7 @@ services:
   balancer:
     <<: *program
     image: haproxy:3.2
-    command: [haproxy, -W, -db, -f, /usr/local/etc/haproxy/haproxy.cfg]
+    command: [haproxy, -W, -db, -f, /usr/local/etc/haproxy/http.cfg]
     environment:
       EDGES: edge
       TRUSTED_PROXIES: ${SKEIN_TRUSTED_PROXIES:-}
@@ -202,10 +209,9 @@ services:
       DEMO: "true"
     # The image has no HTTP client. This check needs a running container, and a valid configuration.
     healthcheck:
-      test: [CMD, haproxy, -c, -q, -f, /usr/local/etc/haproxy/haproxy.cfg]
+      test: [CMD, haproxy, -c, -q, -f, /usr/local/etc/haproxy/http.cfg]
       interval: 5s
-    volumes:
-      - ../haproxy/http.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
+    volumes: ["../haproxy:/usr/local/etc/haproxy:ro"]
     ports:
       - ${SKEIN_PUBLISH:-127.0.0.1:4000}:8080
     networks: [front]
@@ -289,54 +295,6 @@ services:
     stop_grace_period: 30s
     mem_limit: 512m
 
-  # The remaining services show traces and metrics.
-  collector:
-    <<: *program
-    image: otel/opentelemetry-collector:0.139.0
-    profiles: [observability]
-    command: [--config=/etc/otelcol/config.yaml]
-    volumes:
-      - ./observability/collector.yaml:/etc/otelcol/config.yaml:ro
-    networks: [mesh]
-    mem_limit: 512m
-
-  jaeger:
-    <<: *program
-    image: jaegertracing/jaeger:2.12.0
-    profiles: [observability]
-    command: [--config=/etc/jaeger/config.yaml]
-    volumes:
-      - ./observability/jaeger.yaml:/etc/jaeger/config.yaml:ro
-    ports: ["127.0.0.1:16686:16686"]
-    networks: [front, mesh]
-    mem_limit: 1g
-
-  prometheus:
-    <<: *program
-    image: prom/prometheus:v3.13.7
-    profiles: [observability]
-    volumes:
-      - ../observability/prometheus.yaml:/etc/prometheus/prometheus.yml:ro
-      - ../observability/rules.yaml:/etc/prometheus/rules.yaml:ro
-      - metrics:/prometheus
-    ports: ["127.0.0.1:9090:9090"]
-    networks: [front, mesh]
-    mem_limit: 1g
-
-  grafana:
-    <<: *program
-    image: grafana/grafana:12.4.10
-    profiles: [observability]
-    volumes:
-      - ./observability/datasources.yaml:/etc/grafana/provisioning/datasources/skein.yaml:ro
-      - ./observability/dashboards.yaml:/etc/grafana/provisioning/dashboards/skein.yaml:ro
-      - ../observability/dashboard.json:/etc/grafana/dashboards/skein.json:ro
-      - dashboards:/var/lib/grafana
-    tmpfs: [/tmp]
-    ports: ["127.0.0.1:3000:3000"]
-    networks: [front, mesh]
-    mem_limit: 512m
-
 networks:
   front: {}      # for the load balancer, and other published ports
   page: {}       # for the dashboard alone
@@ -346,10 +304,6 @@ networks:
   mesh:
     internal: true
 
-secrets:
-  fleet:   # a configuration file with the gossip key
-    file: ${SKEIN_SECRET:-./secrets/example.yaml}
-
 volumes:
   authority: {}
   router-certs: {}
@@ -357,5 +311,3 @@ volumes:
   edge-certs: {}
   certs: {} # of the operator: the command line, the dashboard and the outbox reader
   trust: {} # only ca.crt, for backends
-  metrics: {}
-  dashboards: {}

@@ -1,12 +1,7 @@
-# Keeps the histories of the fleet of compose.yaml in Valkey, so that they survive crashes of routers:
+# Keeps the histories of a fleet in Valkey, so that they survive crashes of routers. A project of "skein init" lists
+# this file in its compose.yaml, and has a password of its own. The demo adds it with -f, and its password is public.
 #
-#   docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml up --build
-#
-# The default password is public. deploy/compose/init creates one. Otherwise create your own, and keep it:
-#
-#   export SKEIN_VALKEY_PASSWORD=$(openssl rand -hex 32)
-#
-# To add this file to a running fleet, use deploy/compose/replace. See docs/redis.md.
+# To add this file to a running fleet, use the script replace. See docs/redis.md.
 
 services:
   valkey:

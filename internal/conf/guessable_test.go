@@ -27,7 +27,7 @@ type keyRow struct {
 
 func TestWarningsNameTheOptionsWithExampleKeys(t *testing.T) {
 	const (
-		examples = "../../deploy/compose/secrets/"
+		examples = "../keyfile/testdata/"
 		gossip   = "c2tlaW4tZXhhbXBsZS1rZXktbm90LXNlY3JldC0wMDE="
 		hash     = "2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae"
 	)
@@ -40,13 +40,13 @@ func TestWarningsNameTheOptionsWithExampleKeys(t *testing.T) {
 		want []string
 	}{
 		{withSecrets{Files: []string{own, "missing.key", t.TempDir()}, Store: "redis://:own-password@foo"}, nil},
-		{withSecrets{Files: []string{own, examples + "token.key"}}, []string{"token-secrets"}},
-		{withSecrets{Files: []string{examples + "backend.key"}}, []string{"token-secrets"}},
+		{withSecrets{Files: []string{own, examples + "example-token.txt"}}, []string{"token-secrets"}},
+		{withSecrets{Files: []string{examples + "example-backend.txt"}}, []string{"token-secrets"}},
 		{withSecrets{Keys: []string{strings.Repeat("A", 43) + "=", gossip}}, []string{"gossip-keys"}},
 		{withSecrets{Store: "redis://:skein-example-password-not-secret@valkey:6379/0"}, []string{"history-store"}},
-		{withSecrets{Store: "redis://valkey?password_file=" + examples + "token.key"}, []string{"history-store"}},
+		{withSecrets{Store: "redis://valkey?password_file=" + examples + "example-token.txt"}, []string{"history-store"}},
 		{
-			withSecrets{Rows: []keyRow{{"a", "", examples + "backend.key"}, {"b", "", own}, {"c", hash, ""}}},
+			withSecrets{Rows: []keyRow{{"a", "", examples + "example-backend.txt"}, {"b", "", own}, {"c", hash, ""}}},
 			[]string{`api-keys "a"`, `api-keys "c"`},
 		},
 	} {

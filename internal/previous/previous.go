@@ -14,7 +14,6 @@
 // These are read only because of 0.15.0:
 //
 //   - A file that is in token_keys as well as in token_secrets, see sources of package token. 0.15.0 finds its secrets
-//     only in the former, so the files of Compose set both.
-//     Those files must then choose one of the two options.
+//     only in the former, so a fleet sets both while it rolls.
 //   - The note DoubtfulSecret of package checks, which only such a process reports.
 package previous

@@ -54,7 +54,7 @@ var heavy = []struct {
 	{"go.opentelemetry.io/otel/sdk/", []string{"examples/go-chat/", "internal/telemetry/", "internal/telemetry/spantest/"}},
 	{"go.opentelemetry.io/otel/exporters/", []string{"examples/go-chat/", "internal/telemetry/"}},
 	{"go.opentelemetry.io/contrib/", []string{"examples/go-chat/", "internal/rpc/", "internal/telemetry/", "services/router/httpapi/"}},
-	{"go.yaml.in/", []string{".ci/generate/runbook/", "internal/conf/"}},
+	{"go.yaml.in/", []string{".ci/generate/runbook/", "cmd/skein/internal/project/", "internal/conf/"}},
 	{"github.com/spf13/cobra/", []string{"cmd/skein/"}},
 	{"github.com/spf13/pflag/", []string{"internal/conf/", "cmd/skein/"}},
 	{"charm.land/", []string{"cmd/skein/"}},

@@ -12,13 +12,14 @@ var layers = map[string][]string{
 	".ci":      {"cmd", "services", "internal", "pkg", "proto"},
 	"tests":    {"cmd", "client", "services", "internal", "pkg", "proto"},
 	"examples": {"client", "proto"},
-	"cmd":      {"client", "services", "internal", "pkg", "proto", "web"},
+	"cmd":      {"client", "services", "internal", "pkg", "proto", "web", "deploy"},
 	"client":   {"internal", "proto"},
 	"services": {"internal", "pkg", "proto"},
 	"internal": {"pkg", "proto", "web"},
 	"pkg":      {},
 	"proto":    {},
 	"web":      {},
+	"deploy":   {},
 }
 
 // top returns the top-level folder of a package.

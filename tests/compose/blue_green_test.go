@@ -113,7 +113,7 @@ func TestScriptsRespectGroups(t *testing.T) {
 		{"SKEIN_GROUP= scale", false, "removing .*edge:v2", "1 local"},
 		{"scale --add blue", true, "add green instead", "1 local"},
 		{"scale --remove blue", true, "the only group", "1 local"},
-		{"unset SKEIN_GROUP\n" + block(t, updatePage, "export SKEIN_EDGE_COUNT"), true, "mine.yaml", "1 local"},
+		{"SKEIN_GROUP= scale -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml", true, "mine.yaml", "1 local"},
 	} {
 		out, err := m.attempt(t.Context(), step.script)
 		if (err != nil) != step.fails || !regexp.MustCompile(step.output).MatchString(out) {

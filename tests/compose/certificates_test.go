@@ -17,9 +17,14 @@ import (
 // volume. The volume of the authority exists already, as after an upgrade.
 func TestEachContainerReadsOnlyItsOwnPrivateKey(t *testing.T) {
 	t.Parallel()
+	t.Run("project", func(t *testing.T) { wantOwnKeys(t, newProject) })
+	t.Run("demo", func(t *testing.T) { wantOwnKeys(t, `cd "$ROOT/deploy/compose"; `) })
+}
+
+// wantOwnKeys checks the fleet in the folder that a script enters.
+func wantOwnKeys(t *testing.T, script string) {
 	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
-		text, err := shell(t.TempDir(), `"$ROOT/deploy/compose/init" fleet >&2; cd fleet
-			docker compose --profile '*' config`)
+		text, err := shell(t.TempDir(), script+"docker compose --profile '*' config")
 		services := parseProject(t, text, err).Services
 
 		volumes := t.TempDir()

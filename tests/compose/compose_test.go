@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +39,6 @@ func TestFleet(t *testing.T) {
 		{"a faulty change is rejected", rejectChange},
 		{"a new edge gets its share", addEdge},
 		{"all containers are replaced in turn", replaceFleet},
-		{"another backend replaces the example", replaceBackend},
 		{"histories in Valkey survive a crash", addValkey},
 		{"two sites share a Redis server", connectSites},
 		{"one container serves alone", func(t *testing.T, s *stack, _ group) { serveAlone(t, s.engine) }},
@@ -203,57 +201,4 @@ func addEdge(t *testing.T, s *stack, c group) {
 	s.agreed(t, 3, 4)
 	c.present(t)
 	c.talk(t, "on four edges")
-}
-
-// replaceBackend adds deploy/compose/backend.yaml to the fleet: its backend decides
-// about joins, and its API key publishes without a certificate.
-func replaceBackend(t *testing.T, s *stack, c group) {
-	s.files = append(s.files, folder+"/backend.yaml")
-	s.env = append(s.env, "SKEIN_CONNECT=open")
-	s.compose(t, "up", "-d", "--no-build", "--remove-orphans")
-	if old := s.containers(t, "chat"); len(old) > 0 {
-		t.Errorf("the example backend still runs: %s", old)
-	}
-	s.agreed(t, 3, 3)
-	member := c[0].node.visit(t, s.address, "room:lobby", map[string]string{"name": "ada"})
-	group{member}.present(t)
-	key, err := os.ReadFile(folder + "/secrets/backend.key")
-	if err != nil {
-		t.Fatal(err)
-	}
-	publish := func(key string) error {
-		_, err := s.tryCompose(t.Context(), "run", "--rm", "-T", "-e", "SKEIN_TLS_CERT=", "-e", "SKEIN_TLS_KEY=", "-e", "SKEIN_API_KEY="+key,
-			"skein", "publish", "room:lobby", "said", `{"from": "backend", "text": "with an API key"}`)
-		return err
-	}
-	if err := publish(string(key)); err != nil {
-		t.Fatal(err)
-	}
-	if err := (group{member}).receive(10*time.Second, "with an API key"); err != nil {
-		t.Error(err)
-	}
-	if err := publish("wrong"); err == nil {
-		t.Error("an invalid API key can publish")
-	}
-	publishOverHTTP(t, s, string(key), "over HTTP")
-	if err := (group{member}).receive(10*time.Second, "over HTTP"); err != nil {
-		t.Error(err)
-	}
-	member.leave(t)
-}
-
-// publishOverHTTP calls https://router:5002 with the files that the backend has.
-func publishOverHTTP(t *testing.T, s *stack, key, text string) {
-	t.Helper()
-	dir := t.TempDir()
-	s.docker(t, "cp", s.containers(t, "backend")[0]+":/certs/.", dir)
-	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
-		t.Errorf("the backend has the files %v, %v; want only ca.crt", files, err)
-	}
-	address := s.docker(t, "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", s.containers(t, "router")[0])
-	if _, err := s.try(t.Context(), "curl", "-fsS", "--max-time", "30", "--noproxy", "router", "--resolve", "router:5002:"+address,
-		"--cacert", dir+"/ca.crt", "--oauth2-bearer", key, "https://router:5002/v1/publish",
-		"-d", fmt.Sprintf(`{"topic": "room:lobby", "event": "said", "payload": {"from": "backend", "text": %q}}`, text)); err != nil {
-		t.Error(err)
-	}
 }

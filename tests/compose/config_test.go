@@ -3,10 +3,8 @@
 package compose
 
 import (
-	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -49,36 +47,70 @@ func TestVariablesSetTheNumbersOfContainers(t *testing.T) {
 	}
 }
 
-// mount matches volumes with files of the repository.
-var mount = regexp.MustCompile(`(?m)^ +- (\.[^:]+):(/[^:]+):ro$`)
-
-// TestObservabilityIsValid checks the files for Prometheus and Grafana, at the paths in
-// their containers.
+// TestObservabilityIsValid checks the files for Prometheus and Grafana, at the paths in their containers.
 func TestObservabilityIsValid(t *testing.T) {
 	t.Parallel()
-	dir, mounted := t.TempDir(), map[string]bool{}
-	compose, err := os.ReadFile(folder + "/compose.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, found := range mount.FindAllStringSubmatch(string(compose), -1) {
-		text, err := os.ReadFile(filepath.Join(folder, found[1]))
-		if err != nil {
-			t.Error(err) // otherwise, the engine would create a folder with this name
-			continue
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+		text, err := shell(t.TempDir(), newProject+"docker compose --profile observability config")
+		services := parseProject(t, text, err).Services
+
+		prometheus := services["prometheus"]
+		file := prometheus.onHost("", strings.TrimPrefix(prometheus.Command[0], "--config.file="))
+		out, err := exec.CommandContext(t.Context(), "promtool", "check", "config", file).CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "rules found") {
+			t.Errorf("%v: %s", err, out)
 		}
-		mounted[found[2]] = true
-		to := filepath.Join(dir, found[2])
-		if err := errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.WriteFile(to, text, 0o600)); err != nil {
-			t.Fatal(err)
+
+		for path, want := range map[string]string{
+			"/etc/grafana/provisioning/datasources/skein.yaml": "http://prometheus:9090",
+			"/etc/grafana/provisioning/dashboards/skein.yaml":  "path: /etc/grafana/dashboards}",
+			"/etc/grafana/dashboards/dashboard.json":           `"panels"`,
+		} {
+			got, err := os.ReadFile(services["grafana"].onHost("", path))
+			if !strings.Contains(string(got), want) {
+				t.Errorf("Grafana's %s lacks %s: %v", path, want, err)
+			}
+		}
+	})
+}
+
+// The mount of a single file keeps the old one when an editor replaces it.
+func TestEveryMountIsAFolder(t *testing.T) {
+	t.Parallel()
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+		const supplied = `cd "$ROOT/deploy/compose"; COMPOSE_FILE=`
+		for _, script := range []string{
+			newProject + "COMPOSE_FILE=compose.yaml:skein/valkey.yaml:skein/laptop.yaml",
+			supplied + "compose.yaml:valkey.yaml", supplied + "one-server.yaml", supplied + "sites.yaml",
+		} {
+			text, err := shell(t.TempDir(), script+" docker compose --profile '*' config")
+			p := parseProject(t, text, err)
+			if len(p.Secrets) > 0 {
+				t.Errorf("%s: Compose mounts the secrets %v as single files", script, p.Secrets)
+			}
+
+			for name, s := range p.Services {
+				for _, source := range s.binds() {
+					if info, err := os.Stat(source); err != nil || !info.IsDir() {
+						t.Errorf("%s: %s mounts %s, want a folder: %v", script, name, source, err)
+					}
+				}
+			}
+		}
+
+		out, err := shell(t.TempDir(), supplied+"compose.yaml SKEIN_SECRET=/own.yaml docker compose config")
+		if err == nil || !strings.Contains(strings.ToUpper(out), "SKEIN_SECRETS, A FOLDER") {
+			t.Errorf("got %v and %q, want an error instead of the public key", err, out)
+		}
+	})
+}
+
+// binds returns the paths of this machine that a service mounts.
+func (s service) binds() (sources []string) {
+	for _, v := range s.Volumes {
+		if v.Type == "bind" {
+			sources = append(sources, v.Source)
 		}
 	}
-	out, err := exec.CommandContext(t.Context(), "promtool", "check", "config", dir+"/etc/prometheus/prometheus.yml").CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "rules found") {
-		t.Errorf("%v: %s", err, out)
-	}
-	dashboards, err := os.ReadFile(dir + "/etc/grafana/provisioning/dashboards/skein.yaml")
-	if err != nil || !strings.Contains(string(dashboards), "path: /etc/grafana/dashboards}") || !mounted["/etc/grafana/dashboards/skein.json"] {
-		t.Errorf("Grafana does not find the dashboard: %v, %s, %v", err, dashboards, mounted)
-	}
+	return sources
 }

@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,45 +13,42 @@ import (
 )
 
 const (
-	developPage    = "docs/develop.md"
-	developCompose = "docker compose -f deploy/compose/develop/compose.yaml"
-	pushSpan       = "skein.handler.v1.ChannelHandler/Push"
-	say            = "go run ./examples/go-chat/say room:lobby hello"
+	developPage = "docs/develop.md"
+	pushSpan    = "skein.handler.v1.ChannelHandler/Push"
+	say         = "go run ./examples/go-chat/say room:lobby hello"
 )
 
-// TestDevelopPage runs all blocks of the page. Only the images differ from those of a reader: they
-// contain the programs of bin/.
+// TestDevelopPage runs all blocks of the page, in one shell.
 func TestDevelopPage(t *testing.T) {
 	t.Parallel()
-	m := startMachine(t)
-	m.env = append(m.env, "SKEIN_BINARIES=prebuilt")
+	m := startBuilder(t)
 	m.importJaeger(t)
-	m.importBackend(t, "my-backend")
-	m.removeContainers(t)
+	m.createProject(t)
 
 	began := time.Now()
-	m.run(t, block(t, developPage, developCompose+" up"))
+	m.paste(t, block(t, developPage, "export COMPOSE_FILE"))
+	m.paste(t, block(t, developPage, "docker compose cp"))
 	m.serve(t, block(t, developPage, "CHAT_LISTEN"), "serving the chat")
 	// The router may be waiting for its next attempt to connect to the handler.
-	if got, want := m.until(t, block(t, developPage, "go run")), block(t, developPage, "phx_join"); got != want {
+	got := m.until(t, block(t, developPage, "export CHAT_TOKEN"))
+	if want := block(t, developPage, "phx_join"); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	m.awaitTrace(t, began, pushSpan, "go-chat", "skein-edge", "skein-router")
 	m.awaitTrace(t, began, "announce", "go-chat", "skein-router")
+	m.run(t, block(t, developPage, "curl"))
+	onlyLoopback(t, m)
 
-	for _, step := range []struct {
-		name string
-		run  func(*testing.T, *machine)
-	}{
-		{"all ports are on loopback", onlyLoopback},
-		{"the handler is a web application", webHandler},
-		{"the settings are outside the checkout", ownSettings},
-		{"the backend is a container", backendContainer},
-		{"doctor expects only more instances", checkAndStop},
-	} {
-		if !t.Run(step.name, func(t *testing.T) { step.run(t, m) }) {
-			break // later steps depend on this one
-		}
+	m.run(t, "sed -i s/room:/order:/ config/skein.yaml")
+	token := m.token(t, "secrets/tokens/token.keys")
+	m.until(t, "CHAT_TOKEN="+token+` go run ./examples/go-chat/say order:1 spam 2>&1 | grep "banned word"`)
+
+	out := m.run(t, "set +e\n"+block(t, developPage, "docker compose run")) // doctor exits with 1
+	if !strings.Contains(out, "single-router") || strings.Contains(out, ". configuration") {
+		t.Errorf("got %s, want only findings about the size of the fleet", out)
+	}
+	if left := m.run(t, "docker ps -aq"); left != "" {
+		t.Errorf("got the containers %q, want none", left)
 	}
 }
 
@@ -90,10 +85,6 @@ func (m *machine) awaitTrace(t *testing.T, since time.Time, operation string, se
 }
 
 func onlyLoopback(t *testing.T, m *machine) {
-	m.run(t, block(t, developPage, "curl")+"curl -f http://127.0.0.1:5002/v1/presence/list -d '{\"topic\": \"room:a\"}'")
-	m.run(t, `curl -f http://127.0.0.1:4318/v1/traces -H 'Content-Type: application/json' -d '{}'`)
-	m.until(t, "curl -f "+dashboardPage)
-	m.browse(t, "dashboard="+dashboardPage)
 	var published []string
 	for port := range strings.FieldsSeq(m.run(t, "docker ps --format '{{.Ports}}'")) {
 		if host, _, found := strings.Cut(port, "->"); found {
@@ -103,52 +94,5 @@ func onlyLoopback(t *testing.T, m *machine) {
 	open := func(address string) bool { return !strings.HasPrefix(address, "127.0.0.1:") }
 	if len(published) == 0 || slices.ContainsFunc(published, open) {
 		t.Errorf("got the addresses %q, want only loopback", published)
-	}
-}
-
-// webHandler listens on the address that the page recommends for Linux. It accepts every call with a signature.
-func webHandler(t *testing.T, m *machine) {
-	m.serve(t, `node -e 'require("http").createServer((request, response) => {
-		response.writeHead(request.headers["webhook-signature"] ? 200 : 400, { "Content-Type": "application/json" });
-		response.end(request.url.endsWith("/push") ? "{\"reply\": {\"status\": \"ok\"}}" : "{}");
-	}).listen(8000, "172.17.0.1", () => console.log("listening"))'`, "listening")
-	const secret = "export SKEIN_HANDLER_SECRET=whsec_$(head -c 32 /dev/urandom | base64)\n"
-	m.run(t, secret+block(t, developPage, "SKEIN_HANDLER"))
-	m.until(t, "go run ./examples/go-chat/say room:web spam") // go-chat would reject this word
-}
-
-func ownSettings(t *testing.T, m *machine) {
-	const order = "go run ./examples/go-chat/say order:1 spam"
-	m.run(t, "umask 022\n"+block(t, developPage, "cp -r"))
-	m.run(t, `sed -i 's/room:/order:/' ../my-settings/fleet.yaml`)
-	m.until(t, order+` 2>&1 | grep "banned word"`)
-}
-
-func backendContainer(t *testing.T, m *machine) {
-	file := filepath.Join(m.home, "my-backend.yaml")
-	if err := os.WriteFile(file, []byte(block(t, developPage, "services:")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	m.run(t, block(t, developPage, developCompose+" -f"))
-	m.until(t, say)
-	began := time.Now()
-	m.run(t, developCompose+" -f ../my-backend.yaml exec -T backend /go-chat announce room:lobby hello")
-	m.awaitTrace(t, began, "announce", "go-chat", "skein-router")
-	if got := m.run(t, "docker network inspect --format '{{.Internal}}' develop_default"); got != "false\n" {
-		t.Errorf("the network is internal: got %q, want false", got)
-	}
-}
-
-func checkAndStop(t *testing.T, m *machine) {
-	out := m.run(t, "set +e\n"+block(t, developPage, developCompose+" run")) // doctor exits with 1
-	for _, want := range []string{
-		"single-router", "single-edge", "gossip-without-key", "checked 1 router, 1 presence instance and 1 edge",
-	} {
-		if !strings.Contains(out, want) || strings.Contains(out, "example-key") || strings.Contains(out, ". configuration") {
-			t.Errorf("got %s, want %q and nothing about settings", out, want)
-		}
-	}
-	if left := m.run(t, "docker ps -aq"); left != "" {
-		t.Errorf("got the containers %q, want none", left)
 	}
 }

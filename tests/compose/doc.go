@@ -2,7 +2,7 @@
 // file and the Dockerfiles of the repository. Standard phoenix.js clients, with the npm
 // packages of tests/phoenixjs, connect through the published port of HAProxy.
 //
-// The tests of the fleet for development and of deploy/compose/init give the engine a network
+// The tests of the projects of skein init give the engine a network
 // of its own, where they run the commands of the manual with their fixed ports.
 //
 // The tests need no registry: they create the base images from files of this machine.

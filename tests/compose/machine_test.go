@@ -65,14 +65,18 @@ func checkout(t *testing.T, home string) string {
 }
 
 // prelude lets the commands of the manual run unchanged. COMPOSE names the program behind
-// "docker compose". Go runs in the real checkout, where its cache applies.
+// "docker compose". Go runs in the real checkout, where its cache applies, and skein is installed.
 const prelude = `set -e
 docker() {
   if [ "$1" != compose ]; then command docker "$@"; return; fi
   shift
   $COMPOSE "$@"
 }
-go() { (cd "$ROOT" && command go "$@"); }
+go() {
+  if [ "$1" = -C ]; then shift 2; fi
+  (cd "$ROOT" && command go "$@")
+}
+PATH=$ROOT/bin:$PATH
 `
 
 func (m *machine) command(ctx context.Context, script string) *exec.Cmd {

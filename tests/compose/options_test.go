@@ -61,13 +61,26 @@ func TestOptionsInEnvFileReachTheirServices(t *testing.T) {
 		if got := fleet["router"].Environment["SKEIN_CHECK_ORIGIN"]; got != "" {
 			t.Errorf("an option of the edges would restart the routers: got %q", got)
 		}
-		for name, s := range config("compose.yaml -f backend.yaml") { // another test compares it with application.yaml
-			if s.Environment["SKEIN_API_KEYS"] == "given" {
-				t.Errorf("backend.yaml gives the routers their own keys, but %s has those of .env", name)
+	})
+}
+
+func TestVariablesReachTheServices(t *testing.T) {
+	t.Parallel()
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+		const config = " docker compose -f compose.yaml --profile observability --profile outbox config"
+		for _, c := range []struct{ setting, variable, want string }{
+			{"", "OTEL_EXPORTER_OTLP_ENDPOINT", "http://collector:4317#optional"},
+			{"OTEL_EXPORTER_OTLP_ENDPOINT=http://own:4318", "OTEL_EXPORTER_OTLP_ENDPOINT", "http://own:4318"},
+			{"OTEL_TRACES_SAMPLER=always_on", "OTEL_TRACES_SAMPLER", "always_on"},
+			{"SKEIN_TRACE_RATIO=0.5", "SKEIN_TRACE_RATIO", "0.5"},
+		} {
+			text, err := shell(process.Root()+"/deploy/compose", c.setting+config)
+			p := parseProject(t, text, err)
+			for _, name := range []string{"router", "presence", "edge", "outbox"} {
+				if got := p.Services[name].Environment[c.variable]; got != c.want {
+					t.Errorf("%s of %s: got %q, want %q", c.variable, name, got, c.want)
+				}
 			}
-		}
-		if got := config("develop/compose.yaml")["edge"].Environment["SKEIN_CHECK_ORIGIN"]; got != "given" {
-			t.Errorf("the fleet for development has SKEIN_CHECK_ORIGIN=%q, want given", got)
 		}
 	})
 }

@@ -57,11 +57,6 @@ func TestOtherFilesServeTheirPages(t *testing.T) {
 		files, variables string
 		steps            []string
 	}{
-		{"compose.yaml backend.yaml", "SKEIN_CONNECT=open", []string{twoTabs, loudPage}},
-		{
-			"compose.yaml reload.yaml", "SKEIN_GOSSIP_KEYS=$(head -c 32 /dev/urandom | base64)",
-			[]string{twoTabs, "well=" + dashboardPage},
-		},
 		{"compose.yaml", "SKEIN_PUBLISH=4000", []string{loudPage}},
 		{"sites.yaml", "", []string{"chat=http://127.0.0.1:4100,http://127.0.0.1:4200"}},
 	} {

@@ -57,7 +57,7 @@ func TestReadme(t *testing.T) {
 	}
 	m.run(t, say)
 	m.doctorIsQuiet(t, start)
-	m.paste(t, block(t, composePage, "skein()"))
+	m.paste(t, `skein() { docker compose run --rm skein "$@"; }`)
 
 	m.openClients(t)
 	m.paste(t, addEdge)

@@ -23,12 +23,12 @@ type setup struct {
 }
 
 var setups = []setup{
-	{name: "the shell", config: "set -a; . ./shell.env; config -f $D/compose.yaml -f $D/backend.yaml", winner: "shell"},
+	{name: "the shell", config: "set -a; . ./shell.env; config -f $D/compose.yaml", winner: "shell"},
 	{name: ".env", config: "cp dotenv.env $D/.env; config -f $D/compose.yaml", winner: "dotenv"},
-	{name: "env_file", config: "config -f $D/compose.yaml -f $D/backend.yaml -f files.yaml", winner: "file"},
+	{name: "env_file", config: "config -f $D/compose.yaml -f files.yaml", winner: "file"},
 	{
-		name:   "env_file against .env, with tags and reload.yaml",
-		config: "SKEIN_EDGE_TAG=a config --env-file dotenv.env -f $D/compose.yaml -f files.yaml -f $D/reload.yaml",
+		name:   "env_file against .env, with tags",
+		config: "SKEIN_EDGE_TAG=a config --env-file dotenv.env -f $D/compose.yaml -f files.yaml",
 		winner: "file",
 	},
 	{
@@ -36,16 +36,6 @@ var setups = []setup{
 		config: "config -f $D/compose.yaml -f files.yaml -f environment.yaml", winner: "environment",
 	},
 	{name: "an override file", config: "cp files.yaml $D/compose.override.yaml; cd $D; config", winner: "file"},
-	{
-		name: "an earlier folder of init", prepare: "$D/init fleet; cat dotenv.env >>fleet/.env",
-		config: "cd fleet; config", winner: "dotenv",
-	},
-	{
-		name: "a new folder of init with env_file",
-		config: `rm -rf fleet; $D/init fleet >&2; cd fleet
-			sed -i -E 's#^  (edge|router):#&\n    env_file: ${SKEIN_FOLDER}/../file.env#' app.yaml; config`,
-		winner: "file",
-	},
 	{
 		name: "include with .env", prepare: `cp dotenv.env .env; echo "include: [$D/compose.yaml]" >compose.yaml`,
 		config: "config", winner: "dotenv",
@@ -56,19 +46,11 @@ var setups = []setup{
 		config:  "config", winner: "file",
 	},
 	{
-		name: "include of a folder of init",
-		prepare: `$D/init fleet; cat dotenv.env >>fleet/.env; echo >compose.yaml \
-			"include: [{path: [$D/compose.yaml, $D/application.yaml, fleet/app.yaml], env_file: fleet/.env}]"`,
-		config: "config", winner: "dotenv",
-	},
-	{
 		name: "extends",
 		prepare: `echo "services: {canary: {extends: {file: $PWD/$D/compose.yaml, service: edge},
 			env_file: $PWD/file.env}}" | tr -d '\t' >canary.yaml`,
 		config: "config --env-file dotenv.env -f $D/compose.yaml -f canary.yaml", winner: "dotenv",
 	},
-	{name: "development with .env", config: "config --env-file dotenv.env -f $D/develop/compose.yaml"},
-	{name: "development with env_file", config: "config -f $D/develop/compose.yaml -f files.yaml"},
 }
 
 // userValue marks a value with its source, and has characters that Compose could expand or cut off.
@@ -123,7 +105,7 @@ func TestSettingsOfUsersReachTheContainers(t *testing.T) {
 		config() { docker compose "$@" --profile outbox config; }
 		checkout() {
 			rm -rf skein; mkdir -p skein/deploy
-			if [ "$1" = today ]; then cp -R "$ROOT/deploy/compose" $D
+			if [ "$1" = today ]; then cp -R "$ROOT/deploy/compose" "$ROOT/deploy/observability" skein/deploy
 			else git -C "$ROOT" archive "$(sed -n 's/^last_release=//p' "$ROOT/.ci/lib.sh")" deploy/compose | tar -x -C skein; fi
 		}
 	`
@@ -145,9 +127,7 @@ func TestSettingsOfUsersReachTheContainers(t *testing.T) {
 				if lost := lostSettings(resolve("released"), today); len(lost) > 0 {
 					t.Errorf("lost %d values that the last release passed, such as %s", len(lost), lost[0])
 				}
-				if s.winner != "" {
-					wantSource(t, today, s.winner)
-				}
+				wantSource(t, today, s.winner)
 			})
 		}
 	})
@@ -158,15 +138,10 @@ func TestOlderComposeIsRefused(t *testing.T) {
 	t.Parallel()
 	older := map[string]string{"1": "/usr/bin/docker-compose", "2.26": process.Root() + "/.ci/tool docker-compose-2.26"}
 	withVersions(t, older, func(t *testing.T, shell func(dir, script string) (string, error)) {
-		for _, script := range []string{
-			`docker compose -f "$ROOT/deploy/compose/compose.yaml" config`,
-			`docker compose -f "$ROOT/deploy/compose/develop/compose.yaml" config`,
-			initScript + "fleet >&2; cd fleet; docker compose up --detach",
-		} {
-			const want = "Skein needs Docker Compose 2.35 or later"
-			if out, err := shell(t.TempDir(), script); err == nil || !strings.Contains(out, want) {
-				t.Errorf("%s: got %v and %q, want an error with %q", script, err, out, want)
-			}
+		const want = "Skein needs Docker Compose 2.35 or later"
+		out, err := shell(t.TempDir(), `docker compose -f "$ROOT/deploy/compose/compose.yaml" config`)
+		if err == nil || !strings.Contains(out, want) {
+			t.Errorf("got %v and %q, want an error with %q", err, out, want)
 		}
 	})
 }

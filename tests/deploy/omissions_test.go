@@ -47,7 +47,7 @@ func TestChartRefusesTheOmissionsThatTheProgramsRefuse(t *testing.T) {
 	t.Parallel()
 	const jwks = `namespaces: [], token_jwks: "https://id.example/keys"`
 	const handler = `namespaces: [], handler_calls: 8, connect_handler: "https://app.example/skein"`
-	keys := "namespaces: [], token_secrets: " + process.Root() + "/deploy/compose/secrets/token.key"
+	keys := "namespaces: [], token_secrets: " + process.Root() + "/internal/keyfile/testdata/example-token.txt"
 	publicKey := process.Root() + "/cmd/skein/internal/keys/testdata/test-keys-0.1.0/ES256.key.pub"
 
 	for _, c := range []struct{ settings, want string }{

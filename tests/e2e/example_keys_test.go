@@ -17,7 +17,7 @@ import (
 func TestExampleKeysAreReportedWhileTheyAreInUse(t *testing.T) {
 	t.Parallel()
 	read := func(name string) string {
-		text, err := os.ReadFile(filepath.Join(process.Root(), "deploy/compose/secrets", name))
+		text, err := os.ReadFile(filepath.Join(process.Root(), "internal/keyfile/testdata", name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -29,7 +29,7 @@ func TestExampleKeysAreReportedWhileTheyAreInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("token.keys", read("token.key"))
+	write("token.keys", read("example-token.txt"))
 	write("api.keys", own)
 	write("skein.yaml", fmt.Sprintf(`
 connect: token
@@ -50,11 +50,11 @@ namespaces: [{topics: "room:*", join: token, push: relay}]`, dir))
 	logged(t, server, `"option":"token-secrets","problem":"has a public example key`, "skein keys token")
 	doctorPrints("^Nothing has failed, but public example keys", "Note example-key: token-secrets has", "skein keys token")
 
-	write("api.keys", own+"\n"+read("backend.key"))
+	write("api.keys", own+"\n"+read("example-backend.txt"))
 	logged(t, server, `"option":"api-keys \"shop\"","problem":"has a public example key`)
 	doctorPrints("Note example-key: token-secrets has", `Note example-key: api-keys "shop" has`)
 
 	write("api.keys", own)
-	write("token.keys", "# "+read("token.key")+"\n"+own)
+	write("token.keys", "# "+read("example-token.txt")+"\n"+own)
 	doctorPrints("^Nothing is wrong")
 }

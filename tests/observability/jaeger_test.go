@@ -37,7 +37,7 @@ func startJaeger(t *testing.T) jaeger {
 		"receivers.otlp.protocols.http", "extensions.jaeger_query.grpc",
 	}
 	a := process.Addresses(t, len(servers))
-	args := []string{"--config=" + filepath.Join(process.Root(), "deploy/compose/observability/jaeger.yaml")}
+	args := []string{"--config=" + filepath.Join(process.Root(), "deploy/observability/jaeger.yaml")}
 	for i, server := range servers {
 		args = append(args, "--set="+server+".endpoint="+a[i])
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/keys"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/project"
 	"github.com/skein-mesh/skein/cmd/skein/internal/rebalance"
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/failure"
@@ -160,7 +161,10 @@ func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Run Skein", []*cobra.Command{devCommand(out, env), serveCommand(out, env), outboxCommand(out, api, env), configCommand(out, api, env)}},
+		{"Run Skein", []*cobra.Command{
+			devCommand(out, env), serveCommand(out, env), project.Command(out, env, optionReaders),
+			outboxCommand(out, api, env), configCommand(out, api, env),
+		}},
 		{"Inspect a fleet", []*cobra.Command{
 			doctorCommand(out, api), dashboardCommand(out, api), membersCommand(out, api), topCommand(out, api, env),
 			topicCommand(out, api), logLevelCommand(out, api), traceCommand(out, api), confirmOffCommand(out, api),

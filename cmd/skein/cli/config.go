@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/manual"
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/project"
 	"github.com/skein-mesh/skein/cmd/skein/internal/server"
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/services/edge"
@@ -90,6 +91,17 @@ func configCommand(out *output.Printer, api *command.Client, env *command.Env) *
 		RunE:   out.Printing(chartOptions),
 	})
 	return cmd
+}
+
+// optionReaders returns the services of a fleet that read each option.
+func optionReaders() project.Readers {
+	readers := project.Readers{}
+	for _, c := range configurations()[:fleetServices] {
+		for _, key := range conf.Keys(c.config) {
+			readers[key] = append(readers[key], c.name)
+		}
+	}
+	return readers
 }
 
 // configKeys is internal/conf/keys.txt.

@@ -3,7 +3,7 @@
 //
 //	say TOPIC TEXT
 //
-// CHAT_SOCKET names another socket than ws://127.0.0.1:4000/socket.
+// CHAT_SOCKET names another socket than ws://127.0.0.1:4000/socket. CHAT_TOKEN is the token of the client.
 package main
 
 import (
@@ -33,7 +33,12 @@ func main() {
 }
 
 func say(url, topic, text string) error {
-	socket, _, err := websocket.DefaultDialer.Dial(url+"/websocket?vsn=1.0.0", nil)
+	query := "?vsn=1.0.0"
+	if token := os.Getenv("CHAT_TOKEN"); token != "" {
+		query += "&token=" + token
+	}
+
+	socket, _, err := websocket.DefaultDialer.Dial(url+"/websocket"+query, nil)
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w", url, err)
 	}

@@ -28,7 +28,7 @@ const server = createServer(async (request, response) => {
 const rules = namespaces("compose.yaml").join("\n").replace("dns:///chat:50051", `http://${address}`);
 // The ratio 0 would turn tracing off for the demo too.
 const tracing = ["--otlp-endpoint", `http://${address}/v1/traces`, "--trace-ratio", "1e-12"];
-const config = `${read("secrets/example.yaml")}\nnamespaces:\n${rules}\n`;
+const config = `${read("secrets/fleet.yaml")}\nnamespaces:\n${rules}\n`;
 const fleet = new Fleet({ routers: 2, edges: 3, config, edge: tracing, member: tracing });
 const browser = new Browser();
 let balancer;
@@ -74,11 +74,6 @@ test("a tab that an earlier server has opened follows the topics of the fleet", 
   await fresh.hears("still here");
   assert.ok(await old.page.locator("#notice").isHidden());
   await browser.closeTabs();
-});
-
-test("each file that gives room:* to a backend keeps rooms for the demo", () => {
-  const demo = (file) => namespaces(file).find((line) => line.includes('"demo:*"'));
-  for (const file of ["backend.yaml", "settings/fleet.yaml"]) assert.equal(demo(file), demo("compose.yaml"), file);
 });
 
 for (const [name, changes, headline] of [

@@ -1,0 +1,223 @@
+// Package project is the command skein init. It writes a Compose project that needs no checkout of Skein, creates
+// its secrets, and updates it for a new release. The files come from package deploy.
+package project
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/skein-mesh/skein/deploy"
+	"github.com/skein-mesh/skein/pkg/version"
+)
+
+// Files of a project.
+const (
+	composeFile   = "compose.yaml"
+	optionsFile   = "config/skein.yaml"
+	variablesFile = "config/fleet.env"
+	fleetFile     = "skein/fleet.yaml"
+)
+
+// Containers run as other users, so they need these modes whatever the umask is. The folder secrets alone
+// keeps the users of the machine out.
+const (
+	readable      fs.FileMode = 0o644
+	executable    fs.FileMode = 0o755
+	private       fs.FileMode = 0o600
+	privateFolder fs.FileMode = 0o700
+)
+
+// project is a folder that the command works on.
+type project struct {
+	dir   string
+	notes []string // for the user
+}
+
+// initialize creates a project, or the missing secrets of an existing one.
+func (p *project) initialize() error {
+	if p.isReleasedFolder() {
+		return fmt.Errorf("%s is a folder of release 0.15.0; convert it with: skein init --update", p.dir)
+	}
+	if !p.has(fleetFile) {
+		return p.create()
+	}
+	return p.completeSecrets()
+}
+
+func (p *project) completeSecrets() error {
+	created, err := p.createSecrets()
+	if len(created) == 0 {
+		p.note("No secret was missing.")
+	} else {
+		p.note("Created these secrets: %s.", strings.Join(created, ", "))
+	}
+	return err
+}
+
+func (p *project) create() error {
+	err := p.refuseExisting(composeFile, optionsFile, variablesFile, "skein", "secrets")
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(p.dir, executable); err != nil {
+		return err
+	}
+	name, err := p.newName()
+	if err != nil {
+		return err
+	}
+
+	// No key may exist before it is ignored.
+	if err := p.ignoreSecrets(); err != nil {
+		return err
+	}
+	if err := p.writeOwnFiles(); err != nil {
+		return err
+	}
+
+	for _, file := range []string{composeFile, optionsFile, variablesFile} {
+		text, err := template(file)
+		if err != nil {
+			return err
+		}
+		text = bytes.Replace(text, []byte("\nname: my-fleet\n"), []byte("\nname: "+name+"\n"), 1)
+		if err := p.write(file, text, readable); err != nil {
+			return err
+		}
+	}
+
+	_, err = p.createSecrets()
+	p.note("Created the Compose project %s in %s. Commit it, and keep a backup of its folder secrets.", name, p.dir)
+	p.note("Put your image into %s, and your rules into %s. Then run there:", composeFile, optionsFile)
+	p.note("  docker compose up --detach")
+	return err
+}
+
+// update rewrites Skein's own files.
+func (p *project) update(getenv func(string) string, readers Readers) error {
+	switch {
+	case p.isReleasedFolder():
+		if err := p.convert(getenv, readers); err != nil {
+			return err
+		}
+	case !p.has(fleetFile):
+		return fmt.Errorf("%s has no project to update; name its folder, or create one without --update", p.dir)
+	}
+
+	if err := p.writeOwnFiles(); err != nil {
+		return err
+	}
+
+	err := p.completeSecrets()
+	p.note("The project now runs the images of %s, unless you set a tag in %s.", version.Number(), variablesFile)
+	p.note("Build these images, and apply them to the running fleet with:")
+	p.note("  skein/replace")
+	return err
+}
+
+// refuseExisting protects the user's files. It includes those that Compose would ignore beside compose.yaml.
+func (p *project) refuseExisting(names ...string) error {
+	for _, name := range append(names, "compose.yml", "docker-compose.yaml", "docker-compose.yml") {
+		if p.has(name) {
+			return fmt.Errorf("%s exists already; move it away, or name another folder", p.path(name))
+		}
+	}
+	return nil
+}
+
+var notInName = regexp.MustCompile(`[^a-z0-9-]`)
+
+// newName returns a name for Compose. Its random part separates the fleets of folders with the same name.
+func (p *project) newName() (string, error) {
+	dir, err := filepath.Abs(p.dir)
+	name := notInName.ReplaceAllString(strings.ToLower(filepath.Base(dir)), "")
+	name = cmp.Or(strings.TrimLeft(name, "-"), "skein")
+	return fmt.Sprintf("%.24s-%.8s", name, strings.ToLower(rand.Text())), err
+}
+
+// writeOwnFiles writes the folder skein. It keeps the folders themselves, because running containers mount them.
+func (p *project) writeOwnFiles() error {
+	for from, to := range map[string]string{
+		"project/skein": "skein", "compose": "skein", "haproxy": "skein/haproxy", "observability": "skein/observability",
+	} {
+		err := fs.WalkDir(deploy.Files, from, func(name string, entry fs.DirEntry, err error) error {
+			if err != nil || entry.IsDir() {
+				return err
+			}
+			text, err := deploy.Files.ReadFile(name)
+			if err != nil {
+				return err
+			}
+
+			mode := readable
+			if bytes.HasPrefix(text, []byte("#!")) {
+				mode = executable
+			}
+			return p.write(to+strings.TrimPrefix(name, from), text, mode)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func template(name string) ([]byte, error) { return deploy.Files.ReadFile("project/" + name) }
+
+func (p *project) path(name string) string { return filepath.Join(p.dir, filepath.FromSlash(name)) }
+
+func (p *project) has(name string) bool {
+	_, err := os.Lstat(p.path(name))
+	return err == nil
+}
+
+func (p *project) note(format string, args ...any) {
+	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
+// write replaces a file in one step, so that neither a running script nor a container reads a part of it.
+func (p *project) write(name string, text []byte, mode fs.FileMode) error {
+	if err := p.makeFolder(path.Dir(name)); err != nil {
+		return err
+	}
+
+	old, err := os.ReadFile(p.path(name))
+	if err == nil && bytes.Equal(old, text) { // a new date would make skein/replace ask for a restart
+		return os.Chmod(p.path(name), mode)
+	}
+
+	draft := p.path(name + ".new")
+	err = errors.Join(os.WriteFile(draft, text, mode), os.Chmod(draft, mode))
+	if err != nil {
+		return err
+	}
+	return os.Rename(draft, p.path(name))
+}
+
+// makeFolder creates a folder of the project, and the missing ones above it.
+func (p *project) makeFolder(name string) error {
+	if name == "." || p.has(name) {
+		return nil
+	}
+	if err := p.makeFolder(path.Dir(name)); err != nil {
+		return err
+	}
+
+	mode := executable
+	if name == "secrets" {
+		mode = privateFolder
+	}
+	if err := os.Mkdir(p.path(name), mode); err != nil {
+		return err
+	}
+	return os.Chmod(p.path(name), mode)
+}
