@@ -81,7 +81,7 @@ func TestPipeline(t *testing.T) {
 		{`{"settings": {"check_origin": "https://staging.example"}}`, "", false, "its check_origin", "skein-edge"},
 		{
 			`{"settings": {"namespaces": [{"topics": "feed:*", "join": "open", "push": "deny"}]}}`,
-			"", false, "its namespaces", "skein-edge",
+			"", false, "unmatched topic", "skein-edge",
 		},
 		{`{"image": {"tag": "next-1"}}`, "--continue", false, "to green was aborted", "skein-edge"},
 		{`{"image": {"tag": "next-1"}}`, "retire", false, "blue is the chosen group", "skein-edge"},
