@@ -11,11 +11,13 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"github.com/grpc-ecosystem/grpc-gateway/v2/utilities"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/grpccall"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
@@ -25,6 +27,7 @@ import (
 const (
 	publishPath = "/v1/publish"
 	orderedPath = "/v1/publish/ordered"
+	historyPath = "/v1/history"
 )
 
 // posted has the unary methods whose request is the body of a POST, by their paths. These need no gateway, which
@@ -56,6 +59,8 @@ func (c *calls) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.ordered.ServeHTTP(w, r)
 	case method != "" && r.Method == http.MethodPost:
 		c.call(w, r, method)
+	case r.URL.Path == historyPath && r.Method == http.MethodGet:
+		c.call(w, r, routerv1.RouterService_History_FullMethodName)
 	default:
 		c.gateway.ServeHTTP(w, r.WithContext(callerOf(r)))
 	}
@@ -63,14 +68,15 @@ func (c *calls) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (c *calls) call(w http.ResponseWriter, r *http.Request, method string) {
 	resp, err := c.invoke(r, method)
-	var text []byte
-	if err == nil {
-		text, err = c.codec.Marshal(resp)
-	}
 	if err != nil {
 		c.screen.fail(w, r, err)
 		return
 	}
+
+	result, _ := resp.(proto.Message)
+	d := newDraft(result)
+	defer d.release()
+	text := d.line
 
 	batch, _ := resp.(*routerv1.PublishBatchResponse)
 	if failure := batchFailure(batch.GetResults()); failure != nil {
@@ -105,6 +111,10 @@ func respond(w http.ResponseWriter, code int, text []byte) {
 }
 
 func (c *calls) decode(ctx context.Context, r *http.Request, req any) error {
+	if r.Method == http.MethodGet {
+		return decodeQuery(r, req)
+	}
+
 	text, err := readAll(r.Body)
 	if err == nil && len(bytes.TrimSpace(text)) > 0 {
 		err = c.codec.Unmarshal(text, req)
@@ -116,7 +126,20 @@ func (c *calls) decode(ctx context.Context, r *http.Request, req any) error {
 	return growClaim(ctx, func(c *grpccall.Claim) error { return c.CoverLists(ctx, req, len(text)) })
 }
 
-// withTimeout applies the header Grpc-Timeout, which the gateway interprets for the other routes.
+// decodeQuery reads the parameters of the URL into a request.
+func decodeQuery(r *http.Request, req any) error {
+	m, _ := req.(proto.Message)
+	err := r.ParseForm()
+	if err == nil {
+		err = runtime.PopulateQueryParameters(m, r.Form, new(utilities.DoubleArray))
+	}
+	if err != nil {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	return checkText(m)
+}
+
+// withTimeout applies the header Grpc-Timeout, which the gateway interprets for streams.
 func withTimeout(ctx context.Context, header string) (context.Context, context.CancelFunc, error) {
 	if header == "" {
 		return ctx, func() {}, nil
@@ -152,19 +175,4 @@ func callerOf(r *http.Request) context.Context {
 
 func unfitForMetadata(text string) bool {
 	return strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
-}
-
-// gatewayConn is the connection of the gateway. Only its streams reach the gRPC server in memory.
-type gatewayConn struct {
-	grpc.ClientConnInterface
-
-	functions *grpccall.Functions
-}
-
-// Invoke implements [grpc.ClientConnInterface]. ctx comes from [callerOf].
-func (c gatewayConn) Invoke(ctx context.Context, method string, req, resp any, _ ...grpc.CallOption) error {
-	if err := checkText(req); err != nil {
-		return err
-	}
-	return c.functions.Invoke(ctx, method, req, resp)
 }

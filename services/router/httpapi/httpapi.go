@@ -124,7 +124,7 @@ func New(
 	if err != nil {
 		return nil, err
 	}
-	gateway, err := s.newHandler(gatewayConn{s.conn, functions})
+	gateway, err := s.newHandler(s.conn)
 	if err != nil {
 		return nil, err
 	}

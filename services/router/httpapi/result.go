@@ -10,22 +10,92 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/skein-mesh/skein/pkg/phx"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/internal/jsonform"
 )
 
-// drafts has the buffers of [encode]. A new one would be copied many times while it grows.
-var drafts = sync.Pool{New: func() any { return new([]byte) }} //nolint:gochecknoglobals // a cache
+// drafts has the unused drafts. A new buffer would be copied many times while it grows.
+var drafts = sync.Pool{New: func() any { return new(draft) }} //nolint:gochecknoglobals // a cache
 
-// encode returns the JSON form of the result of a call, with room for a line break.
+// draft has the JSON form of the result of a call, until it is released.
+type draft struct {
+	line []byte // ends with a line break
+}
+
+func newDraft(result proto.Message) *draft {
+	d, _ := drafts.Get().(*draft)
+	d.line = append(newResultWriter().Append(d.line[:0], result.ProtoReflect()), '\n')
+	return d
+}
+
+func (d *draft) release() { drafts.Put(d) }
+
+// encode returns a copy of the JSON form of a result.
 func encode(result proto.Message) []byte {
-	style := jsonform.Style{TimeLayout: time.RFC3339Nano, Quote: quote, Embed: embed, Optional: optional, Replace: new(batchErrors).text}
-	draft, _ := drafts.Get().(*[]byte)
-	defer drafts.Put(draft)
+	d := newDraft(result)
+	defer d.release()
+	return bytes.Clone(d.line[:len(d.line)-1])
+}
 
-	*draft = append(style.Append((*draft)[:0], result.ProtoReflect()), '\n')
-	return bytes.Clone(*draft)[:len(*draft)-1]
+// resultWriter writes one result.
+type resultWriter struct {
+	jsonform.Style
+
+	// The latest error of a batch, and its form. An overloaded fleet rejects whole batches with the same one.
+	lastError *routerv1.PublishError
+	errorText []byte
+}
+
+func newResultWriter() *resultWriter {
+	w := &resultWriter{}
+	w.Style = jsonform.Style{
+		TimeLayout: time.RFC3339Nano, Quote: quote, Embed: embed, Optional: optional, Replace: w.appendNested,
+	}
+	return w
+}
+
+func (w *resultWriter) appendNested(b []byte, m proto.Message) []byte {
+	switch m := m.(type) {
+	case *routerv1.Message:
+		return w.appendMessage(b, m)
+	case *routerv1.PublishError:
+		return w.appendError(b, m)
+	}
+	return nil
+}
+
+// appendMessage needs no reflection, which would take half of the time of a page of a history.
+func (w *resultWriter) appendMessage(b []byte, m *routerv1.Message) []byte {
+	b = quote(append(b, `{"topic":`...), m.GetTopic())
+	b = quote(append(b, `,"event":`...), m.GetEvent())
+	if m.GetPayload() != nil {
+		b = w.AppendPayload(append(b, ','), "payload", m.GetPayload())
+	}
+
+	b = appendUnlessEmpty(b, `,"cursor":`, m.GetCursor())
+	if m.GetPublished() != nil {
+		b = w.AppendTime(append(b, `,"published":`...), m.GetPublished())
+	}
+
+	b = appendUnlessEmpty(b, `,"traceparent":`, m.GetTraceparent())
+	b = appendUnlessEmpty(b, `,"tracestate":`, m.GetTracestate())
+	return append(b, '}')
+}
+
+func appendUnlessEmpty(b []byte, prefix, text string) []byte {
+	if text == "" {
+		return b
+	}
+	return quote(append(b, prefix...), text)
+}
+
+// appendError gives an error in a batch the form of the error of a call.
+func (w *resultWriter) appendError(b []byte, e *routerv1.PublishError) []byte {
+	if !proto.Equal(e, w.lastError) {
+		w.lastError = e
+		w.errorText = marshal(newErrorResponse(statusOf(e), 0).Error)
+	}
+	return append(b, w.errorText...)
 }
 
 // optional reports whether a field is left out if it is empty.
@@ -33,26 +103,25 @@ func optional(f protoreflect.FieldDescriptor) bool {
 	switch f.Parent().FullName() {
 	case "skein.router.v1.PublishResponse", "skein.router.v1.PublishResult":
 		return true
-	case "skein.router.v1.Message":
-		return f.Name() != "topic" && f.Name() != "event"
 	}
 	return f.FullName() == "skein.presence.v1.IsOnlineResponse.occupied"
 }
 
 // quote appends a string with the escapes of [marshal].
 func quote(b []byte, text string) []byte {
-	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
-		return append(b, marshal(text)...)
+	for _, c := range []byte(text) {
+		if c < ' ' || c > '~' || c == '"' || c == '\\' {
+			return append(b, marshal(text)...)
+		}
 	}
 	return append(append(append(b, '"'), text...), '"')
 }
 
-// embed appends JSON on one line, because a line break ends a message of a stream.
+// embed appends JSON on one line, because a line break ends a message of a stream. Each payload and each presence was
+// checked when it entered the fleet, so embed relies on that, as an edge does.
 func embed(b []byte, text string) []byte {
-	whole := append(b, text...) //nolint:gocritic // b is still needed if the text must change
-	oneLine := !strings.Contains(text, "\n") && !strings.Contains(text, "\r")
-	if oneLine && phx.WellFormed(whole[len(b):]) {
-		return whole
+	if !strings.Contains(text, "\n") && !strings.Contains(text, "\r") {
+		return append(b, text...)
 	}
 
 	out := bytes.NewBuffer(b)
@@ -60,24 +129,4 @@ func embed(b []byte, text string) []byte {
 		return quote(b, text)
 	}
 	return out.Bytes()
-}
-
-// batchErrors gives the errors in a batch the form of the error of a call. It
-// remembers the last one, because an overloaded fleet rejects whole batches.
-type batchErrors struct {
-	last *routerv1.PublishError
-	form []byte
-}
-
-func (b *batchErrors) text(m proto.Message) []byte {
-	e, ok := m.(*routerv1.PublishError)
-	if !ok {
-		return nil
-	}
-
-	if !proto.Equal(e, b.last) {
-		b.last = e
-		b.form = marshal(newErrorResponse(statusOf(e), 0).Error)
-	}
-	return b.form
 }

@@ -63,12 +63,10 @@ func cause(err *json.SyntaxError, before, rest []byte) string {
 
 // checkText rejects bytes that are not UTF-8, as gRPC would. The gateway copies the parameters of a URL into a
 // request unchecked.
-func checkText(req any) error {
-	if m, ok := req.(proto.Message); ok {
-		for field, value := range m.ProtoReflect().Range {
-			if text, ok := value.Interface().(string); ok && !utf8.ValidString(text) {
-				return status.Errorf(codes.InvalidArgument, "%s: must be UTF-8", field.Name())
-			}
+func checkText(m proto.Message) error {
+	for field, value := range m.ProtoReflect().Range {
+		if text, ok := value.Interface().(string); ok && !utf8.ValidString(text) {
+			return status.Errorf(codes.InvalidArgument, "%s: must be UTF-8", field.Name())
 		}
 	}
 	return nil

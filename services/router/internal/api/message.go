@@ -157,11 +157,13 @@ func resultOf(o publish.Outcome) *routerv1.PublishResult {
 	return &routerv1.PublishResult{Owner: o.Owner, Cursor: cursorOf(o.Position)}
 }
 
-// message converts a broadcast to the message that backends receive.
+// message converts a broadcast to the message that backends receive. The two share their payload.
 func message(b *meshv1.Broadcast) *routerv1.Message {
-	payload := &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(b.GetPayload())}}
+	data := b.GetPayload()
+	text := unsafe.String(unsafe.SliceData(data), len(data)) //nolint:gosec // a broadcast never changes
+	payload := &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: text}}
 	if b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY {
-		payload.Kind = &payloadv1.Payload_Binary{Binary: b.GetPayload()}
+		payload.Kind = &payloadv1.Payload_Binary{Binary: data}
 	}
 
 	m := &routerv1.Message{Topic: b.GetTopic(), Event: b.GetEvent(), Payload: payload, Cursor: cursorOf(positionOf(b))}

@@ -21,7 +21,7 @@ type Style struct {
 
 	// These may be nil.
 	Optional func(protoreflect.FieldDescriptor) bool // selects the fields that are left out if they are empty
-	Replace  func(proto.Message) []byte              // returns another form of a nested message, or nil
+	Replace  func(b []byte, m proto.Message) []byte  // appends another form of a nested message, or returns nil
 }
 
 // Append appends the JSON form of m.
@@ -39,11 +39,7 @@ func (s *Style) Append(b []byte, m protoreflect.Message) []byte {
 func (s *Style) appendField(b []byte, f *Field, v protoreflect.Value) []byte {
 	if f.Kind == Payload {
 		p, _ := v.Message().Interface().(*payloadv1.Payload)
-		if bytes, ok := p.GetKind().(*payloadv1.Payload_Binary); ok {
-			b = append(appendName(b, Binary), '"')
-			return append(base64.StdEncoding.AppendEncode(b, bytes.Binary), '"')
-		}
-		return s.Embed(appendName(b, f.Name), cmp.Or(p.GetJson(), "{}"))
+		return s.AppendPayload(b, f.Name, p)
 	}
 	b = appendName(b, f.Name)
 	switch {
@@ -57,6 +53,20 @@ func (s *Style) appendField(b []byte, f *Field, v protoreflect.Value) []byte {
 		return s.appendMap(b, f, v.Map())
 	}
 	return s.appendValue(b, f, v)
+}
+
+// AppendPayload appends the member for a payload, which may be nil. Its name is [Binary] if the payload has bytes.
+func (s *Style) AppendPayload(b []byte, name string, p *payloadv1.Payload) []byte {
+	if bytes, ok := p.GetKind().(*payloadv1.Payload_Binary); ok {
+		b = append(appendName(b, Binary), '"')
+		return append(base64.StdEncoding.AppendEncode(b, bytes.Binary), '"')
+	}
+	return s.Embed(appendName(b, name), cmp.Or(p.GetJson(), "{}"))
+}
+
+// AppendTime appends a time as a string. No layout of RFC 3339 needs escapes.
+func (s *Style) AppendTime(b []byte, at *timestamppb.Timestamp) []byte {
+	return append(at.AsTime().AppendFormat(append(b, '"'), s.TimeLayout), '"')
 }
 
 // appendMap is a function of its own, because its loop moves b to the heap.
@@ -85,11 +95,11 @@ func (s *Style) appendValue(b []byte, f *Field, v protoreflect.Value) []byte {
 	}
 	nested := v.Message().Interface()
 	if at, ok := nested.(*timestamppb.Timestamp); ok {
-		return s.Quote(b, at.AsTime().Format(s.TimeLayout))
+		return s.AppendTime(b, at)
 	}
 	if s.Replace != nil {
-		if text := s.Replace(nested); text != nil {
-			return append(b, text...)
+		if replaced := s.Replace(b, nested); replaced != nil {
+			return replaced
 		}
 	}
 	return s.Append(b, v.Message())
