@@ -83,6 +83,20 @@ type Gate struct {
 // Overflowed reports whether the buffer of the join has dropped broadcasts.
 func (g *Gate) Overflowed() bool { return g.buffer != nil && g.buffer.full }
 
+// Announced returns the position that the topic's owner has announced during the join, or zero.
+func (g *Gate) Announced() channel.Position {
+	if g.buffer == nil {
+		return channel.Position{}
+	}
+
+	for _, d := range g.buffer.deliveries {
+		if d.Reached {
+			return d.At
+		}
+	}
+	return channel.Position{}
+}
+
 // Open ends the join. The client receives the broadcasts after start: first those of missed, then
 // the buffered ones. start is zero if the join did not read the history.
 func (g *Gate) Open(out Outbox, form Form, start channel.Position, missed Missed) Progress {

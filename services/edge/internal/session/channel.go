@@ -94,6 +94,13 @@ func (c *Channel) succeed(old *Channel) {
 	c.filter.gate.Succeed(&old.filter.gate)
 }
 
+// announced returns the position that the topic's owner has announced during the join of c, or zero.
+func (c *Channel) announced() channel.Position {
+	c.filter.mu.Lock()
+	defer c.filter.mu.Unlock()
+	return c.filter.gate.Announced()
+}
+
 func (s *Session) socketUser() string {
 	if user := s.user.Load(); user != nil {
 		return *user

@@ -311,3 +311,35 @@ func TestHandlerRepliesWithCursor(t *testing.T) {
 		a.got(t, frame)
 	}
 }
+
+func TestFirstJoinBeginsAtTheAnnouncedPosition(t *testing.T) {
+	const first, resuming = `{"_skein":{}}`, `{"_skein":{"since":"s:1:2"}}`
+	for name, c := range map[string]struct {
+		params string
+		replay int
+		reads  int
+		want   []string
+	}{
+		"no cursor": {first, 0, 0, []string{joinedAt("s:1:3", true)}},
+		"a cursor":  {resuming, 0, 1, []string{joinedAt("s:1:2", true), at("s:1:3", "old3")}},
+		"a replay":  {first, 2, 1, []string{joinedAt("s:1:2", true), at("s:1:3", "old3")}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, l := recorded(t, namespace.Namespace{Replay: c.replay})
+			a := m.client(1)
+			a.text(`["1","1","room:lobby","phx_join",` + c.params + `]`)
+			a.pump()
+
+			m.hub.Deliver(channel.Broadcast{Topic: "room:lobby", Position: l.last()})
+			m.hub.Deliver(l.next("early"))
+			m.confirm()
+			if got := len(l.waiting); got != c.reads {
+				t.Errorf("got %d reads, want %d", got, c.reads)
+			}
+
+			l.answer()
+			m.hub.Deliver(l.next("new"))
+			a.got(t, append(c.want, at("s:1:4", "early"), at("s:1:5", "new"))...)
+		})
+	}
+}

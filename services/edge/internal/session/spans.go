@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/services/edge/internal/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
@@ -67,6 +68,15 @@ func (s *Session) publish(e protocol.Publish) {
 func (s *Session) read(e protocol.Read) {
 	c, after := e.Channel, e.After
 	done := func(p *hub.Page, err error) { s.post(protocol.Page{Channel: c, Page: p, Err: err}) }
+
+	// An owner announces its position to an edge that subscribes, so the topic's first client may have it already.
+	// An outdated one is safe, because the client receives everything after it.
+	if needsOnlyHead := after == (channel.Position{}) && e.Latest == 0; needsOnlyHead {
+		if head := channelOf(c).announced(); head.Epoch != 0 {
+			done(&hub.Page{Last: head}, nil)
+			return
+		}
+	}
 
 	var own span
 	if within := spanOf(e.Span).context; within != nil {

@@ -58,6 +58,15 @@ func TestDoubtEndsTheCursorsAndKeepsTheMessages(t *testing.T) {
 	}
 }
 
+func TestNewSubscriberBeginsAfterADoubt(t *testing.T) {
+	r := newFleet(Config{Limits: all}).routers[0]
+	at := r.publish("t", "a", 1)
+	r.Logs.Doubt()
+
+	head, _ := r.Head("t")
+	equal(t, "the head", head, channel.Position{Epoch: follow.Renew(at.Epoch), Offset: at.Offset})
+}
+
 func TestDoubtReachesTheSubscribersOfAQuietTopic(t *testing.T) {
 	f := newFleet(Config{Limits: all})
 	r := f.routers[0]
