@@ -53,6 +53,7 @@ func (s *Store) AppendGathering(
 // Last implements [history.Store]. Publishes to other topics overtake it.
 func (s *Store) Last(topic string, limits namespace.History, done func(channel.Position, error)) {
 	c := appendCall(topic, limits, nil)
+	c.onlyHead = true
 	s.enqueue(c, nil, func() {
 		if c.err != nil {
 			s.noteFailure(topic, c.err)

@@ -41,6 +41,7 @@ type request struct {
 	publishes    []*meshv1.Publish
 	bodies       []string  // the encoded publishes
 	values       packed    // the arguments of read.lua
+	onlyHead     bool      // the call is one of [Store.Last]
 	isProbe      bool      // the call is a health check, which always identifies the server
 	announces    bool      // the probe ends its own history, as a signal to the other routers
 	onlyIfLost   bool      // the call only ends a lost history, and is skipped if there is none

@@ -39,6 +39,8 @@ type queuedCall struct {
 	// The mutex of [queues] guards these.
 	queue   *queue // the queue in which the call waits
 	sending bool
+	// finished is closed when an ordered call has its final result. It is nil until a read waits for that.
+	finished chan struct{}
 	// behindTopic is set if an earlier call of the topic was still unsent when this one arrived. A long wait then does
 	// not show that the queue is overloaded, so maxWait does not apply. It never changes after [queues.add].
 	behindTopic bool
@@ -138,6 +140,24 @@ func (qs *queues) add(c *queuedCall) {
 	if behindQuery && len(c.publishes) > 0 {
 		first.queue.appends = append(first.queue.appends, first)
 	}
+}
+
+// pendingHead returns the newest ordered call of a topic if it only asks for the head, and otherwise nil. The caller
+// may read its result once the channel is closed.
+func (qs *queues) pendingHead(topic string) (*scriptCall, <-chan struct{}) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+
+	calls := qs.topics[topic]
+	if len(calls) == 0 || !calls[len(calls)-1].onlyHead {
+		return nil, nil
+	}
+
+	c := calls[len(calls)-1]
+	if c.finished == nil {
+		c.finished = make(chan struct{})
+	}
+	return c.scriptCall, c.finished
 }
 
 // place adds a call to the queue of its primary. An urgent call has waited already, so it may overtake the queries,
@@ -258,6 +278,10 @@ func (qs *queues) finish(q *queue, b *batch, finished []*queuedCall) {
 		if !c.ordered() {
 			continue
 		}
+		if c.finished != nil {
+			close(c.finished)
+		}
+
 		calls := qs.topics[c.topic]
 		calls[0] = nil
 		if len(calls) == 1 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/follow"
 	"github.com/skein-mesh/skein/internal/namespace"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
@@ -89,6 +90,15 @@ func (s *Store) read(
 ) (c *scriptCall, before knownHead, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
+
+	// The first join of a topic asks for the head twice, through Last and through this read. No append of this store
+	// can be acknowledged before that call has finished, so its result serves both.
+	if req.GetEpoch() == 0 && req.GetLatest() == 0 {
+		last, finished := s.queues.pendingHead(topic)
+		if last != nil && wait.For(ctx, finished) && last.err == nil {
+			return last, last.knownHead, nil
+		}
+	}
 
 	values := packed{}.text(strconv.FormatUint(req.GetEpoch(), 10))
 	values = values.number(int64(min(req.GetOffset(), math.MaxInt64)))
