@@ -87,7 +87,13 @@ func (tr *transcript) check(ctx context.Context, req any, info *grpc.UnaryServer
 	md, _ := metadata.FromIncomingContext(ctx)
 	from, _ := peer.FromContext(ctx)
 	continued := trace.SpanContextFromContext(ctx).TraceID().String() == traceID
-	tr.update(func() { tr.calls = append(tr.calls, fmt.Sprint(info.FullMethod, req, md, from, continued)) })
+	shown := req
+	if list, ok := req.(interface {
+		GetMessages() []*routerv1.PublishRequest
+	}); ok {
+		shown = list.GetMessages() // a part of an ordered request would print its addresses
+	}
+	tr.update(func() { tr.calls = append(tr.calls, fmt.Sprint(info.FullMethod, shown, md, from, continued)) })
 	return handler(ctx, req)
 }
 
@@ -163,7 +169,10 @@ func (v variant) run(t *testing.T, steps script, secure *tls.Config, lanes bool)
 		service := &moody{transcript: tr}
 		service.steps = []*routerv1.SubscribeResponse{{}, {}}
 		chain, _ := grpccall.NewChain(grpccall.Unary(tr.check))
-		server, err := httpapi.New(listener, httpapi.Services{Router: service, Presence: presences{backend: &service.backend}}, telemetry.Nop(), access, chain)
+		services := httpapi.Services{
+			Router: service, Ordered: new(orderedSite), Presence: presences{backend: &service.backend},
+		}
+		server, err := httpapi.New(listener, services, telemetry.Nop(), access, chain)
 		if err != nil {
 			t.Fatal(err)
 		}

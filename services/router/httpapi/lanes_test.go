@@ -45,6 +45,7 @@ var requests = map[string]struct{ text, statuses string }{
 	"with a key":          {publishTo("t", key, "Connection: Keep-Alive"), "200 +"},
 	"with a trace":        {publishTo("t", "traceparent: 00-"+traceID+"-b7ad6b7169203331-01", "tracestate: a=b"), "200 +"},
 	"batch":               {raw("POST /v1/publish/batch HTTP/1.1", `{"messages":[`+messageTo("t")+`]}`), "200 +"},
+	"ordered":             {raw("POST /v1/publish/ordered HTTP/1.1", messageTo("t")+"\n{,}"), "422 +"},
 	"slow":                {publishTo("slow"), "200 +"},
 	"invalid JSON":        {raw(publishLine, `{"topic":`), "400 +"},
 	"no body":             {raw(publishLine, ""), "200 +"},

@@ -98,15 +98,15 @@ func elementTexts(list []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var n nesting
 		start := 0
-		for i, c := range list {
-			n.read(c)
-			if c != ',' || n.open() {
+		for end := 0; end < len(list); {
+			end += n.read(list[end:])
+			if list[end-1] != ',' || n.open() {
 				continue
 			}
-			if !yield(trim(list[start:i])) {
+			if !yield(trim(list[start : end-1])) {
 				return
 			}
-			start = i + 1
+			start = end
 		}
 
 		if last := trim(list[start:]); len(last) > 0 {
@@ -145,8 +145,8 @@ func spanLength(text []byte) (length int) {
 	var n nesting
 	for line := range bytes.Lines(text) {
 		length += len(line)
-		for _, c := range line {
-			n.read(c)
+		for len(line) > 0 {
+			line = line[n.read(line):]
 		}
 		if n.depth <= 0 || n.quoted { // JSON has no line break in a string
 			break
@@ -160,35 +160,55 @@ func trim(text []byte) []byte { return bytes.Trim(text, whiteSpace) }
 // bracketed returns the length of the array or object at the start of text, or 0 if it does not end.
 func bracketed(text []byte) int {
 	var n nesting
-	for i, c := range text {
-		n.read(c)
-		if !n.open() {
-			return i + 1
-		}
+	length := n.read(text)
+	if n.open() {
+		return 0
 	}
-	return 0
+	return length
 }
 
 // nesting follows the brackets and strings of JSON, and accepts anything between them.
 type nesting struct {
-	depth   int
-	quoted  bool
-	escaped bool
+	depth  int
+	quoted bool // the text has ended within a string
 }
 
 func (n *nesting) open() bool { return n.depth > 0 || n.quoted }
 
-func (n *nesting) read(c byte) {
-	switch {
-	case n.escaped:
-		n.escaped = false
-	case c == '"':
-		n.quoted = !n.quoted
-	case n.quoted:
-		n.escaped = c == '\\'
-	case c == '{' || c == '[':
-		n.depth++
-	case c == '}' || c == ']':
-		n.depth--
+// read consumes text up to the first byte after which nothing is open, or to its end. It returns the number of bytes.
+// It cannot continue a string of an earlier text.
+func (n *nesting) read(text []byte) (length int) {
+	for length < len(text) {
+		c := text[length]
+		length++
+
+		switch c {
+		case '"':
+			length = stringEnd(text, length)
+			if length > len(text) {
+				n.quoted = true
+				return len(text)
+			}
+		case '{', '[':
+			n.depth++
+		case '}', ']':
+			n.depth--
+		}
+
+		if n.depth <= 0 {
+			break
+		}
 	}
+	return length
+}
+
+// stringEnd returns the index after the closing quote of a string that continues at i. That is beyond the text if the
+// string does not end.
+func stringEnd(text []byte, i int) int {
+	for ; i < len(text) && text[i] != '"'; i++ {
+		if text[i] == '\\' {
+			i++
+		}
+	}
+	return i + 1
 }
