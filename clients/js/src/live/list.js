@@ -72,7 +72,7 @@ export function initialItems(topic, { initialData, sort }) {
   } catch {
     rows.sort(byId, { anew: true }); // the list itself reports the error
   }
-  return rows.sorted.map(({ item }) => item);
+  return rows.items;
 }
 
 /**
@@ -352,6 +352,7 @@ export class LiveList {
    */
   keepItems(items) {
     this.rows.sorted.forEach((row, i) => (row.item = items[i]));
+    this.rows.items = items.slice();
     this.items = items;
   }
 
@@ -501,7 +502,7 @@ export class LiveList {
     }
     this.sortedBy = sort;
 
-    const sorted = rows.sorted.map(({ item }) => item);
+    const sorted = rows.items.slice(); // the application could change the array
     if (items.length === 0) guarded(this.report, () => warnOfUnknownField(this.channel.topic, sort, sorted));
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
     return this.items;

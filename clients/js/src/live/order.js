@@ -66,24 +66,16 @@ export function orderOf(sort) {
 }
 
 /**
- * merged returns a sorted array with further elements. It never compares two of the sorted elements, so a new item in a
- * long list costs only a binary search.
- * @type {<T>(sorted: T[], added: T[], compare: (a: T, b: T) => number) => T[]}
+ * placeIn returns the number of elements of a sorted array that come before another one.
+ * @type {<T>(sorted: T[], element: T, compare: (a: T, b: T) => number) => number}
  */
-export function merged(sorted, added, compare) {
-  const result = [];
-  let next = 0;
-  for (const element of [...added].sort(compare)) {
-    let low = next;
-    let high = sorted.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (compare(sorted[middle], element) < 0) low = middle + 1;
-      else high = middle;
-    }
-
-    while (next < low) result.push(sorted[next++]);
-    result.push(element);
+export function placeIn(sorted, element, compare) {
+  let low = 0;
+  let high = sorted.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (compare(sorted[middle], element) < 0) low = middle + 1;
+    else high = middle;
   }
-  return result.concat(sorted.slice(next));
+  return low;
 }

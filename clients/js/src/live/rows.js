@@ -1,16 +1,18 @@
 import { failure } from "../base/request.js";
-import { merged, numericOf } from "./order.js";
+import { numericOf, placeIn } from "./order.js";
 
 /**
  * @typedef {object} Row is what a list knows about one id
  * @property {string} id
  * @property {import("./order.js").Numeric} [number] is the id as a number, if it is numeric
  * @property {import("./order.js").Numeric} [version] is the highest known version of the item
- * @property {any} item is null if the item is deleted, or a later row has replaced this one
+ * @property {any} item is null if the item is deleted
  * @property {number} [putNumber] is the value of Rows.puts after the row was applied, so later rows have higher ones
  * @property {number} [deletedAt] is when the message with its deletion arrived
  * @property {boolean} undated says whether the row is a deletion that came without a version
  */
+
+/** @typedef {{ index: number, row?: Row }} Edit inserts a row before an index, or else removes what is there */
 
 // After a load, a list remembers at most this many of the ids that the load lacks.
 const maxDeletions = 10_000;
@@ -53,8 +55,8 @@ export function rowOf(item, source) {
  * Invariants:
  * - all has one row for each id. A row without an item is a deletion.
  * - A message never replaces a row that has a higher version.
- * - Sorting is lazy. Each row with an item is in sorted or in added, and sort merges the two. Until then, sorted can
- *   also have rows that were replaced, whose item is null.
+ * - Sorting is lazy. Each row with an item is in sorted or in added, and sort merges the two. Until then, sorted also
+ *   has the rows in replaced.
  */
 export class Rows {
   constructor() {
@@ -70,6 +72,16 @@ export class Rows {
      * @type {Row[]}
      */
     this.sorted = [];
+    /**
+     * The item of each row in sorted.
+     * @type {object[]}
+     */
+    this.items = [];
+    /**
+     * The rows of sorted that later ones have replaced.
+     * @type {Set<Row>}
+     */
+    this.replaced = new Set();
     /**
      * The rows that were added since the latest sort.
      * @type {Set<Row>}
@@ -124,8 +136,8 @@ export class Rows {
 
     if (known) {
       row.version ??= known.version;
-      known.item = null; // the next sort drops it
-      this.added.delete(known);
+      const wasUnsorted = this.added.delete(known);
+      if (known.item && !wasUnsorted) this.replaced.add(known);
       this.all.delete(row.id); // so that the new row comes last
     }
 
@@ -148,6 +160,8 @@ export class Rows {
     const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
     this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
     this.sorted = [];
+    this.items = [];
+    this.replaced = new Set();
     this.added = new Set();
     this.changed = true;
     this.count = 0;
@@ -181,18 +195,58 @@ export class Rows {
   }
 
   /**
-   * sort brings sorted up to date. The option anew is for a new order, in which the old rows must be sorted too. It
-   * throws if compare does.
+   * sort brings sorted and items up to date. The option anew is for a new order, in which the old rows must be sorted
+   * too. It throws if compare does.
    * @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void}
    */
   sort(compare, { anew }) {
-    const kept = this.sorted.filter(({ item }) => item);
-    if (anew) kept.sort(compare);
+    if (anew) {
+      const kept = this.sorted.filter((row) => !this.replaced.has(row));
+      this.sorted = [...kept, ...this.added].sort(compare);
+      this.items = this.sorted.map(({ item }) => item);
+    } else {
+      // These steps look at few rows, because a visit of each would take most of the time of a change in a long list.
+      this.edit([...this.replaced].map((row) => ({ index: this.indexOf(row, compare) })));
+      this.edit([...this.added].sort(compare).map((row) => ({ index: placeIn(this.sorted, row, compare), row })));
+    }
 
-    this.sorted = merged(kept, [...this.added], compare);
+    this.replaced = new Set();
     this.added = new Set();
     this.changed = false;
   }
+
+  /**
+   * indexOf finds a row of sorted. It is not at its place in the order if the application has modified an item.
+   * @type {(row: Row, compare: (a: Row, b: Row) => number) => number}
+   */
+  indexOf(row, compare) {
+    const at = placeIn(this.sorted, row, compare);
+    return this.sorted[at] === row ? at : this.sorted.indexOf(row);
+  }
+
+  /** @type {(edits: Edit[]) => void} */
+  edit(edits) {
+    if (edits.length === 0) return;
+
+    edits.sort((a, b) => a.index - b.index);
+    this.sorted = edited(this.sorted, edits, (row) => row);
+    this.items = edited(this.items, edits, ({ item }) => item);
+  }
+}
+
+/**
+ * edited returns a copy of an array with edits, which are in the order of their indexes.
+ * @type {<T>(array: T[], edits: Edit[], elementOf: (row: Row) => T) => T[]}
+ */
+function edited(array, edits, elementOf) {
+  const result = array.slice(0, edits[0].index);
+  let next = result.length;
+  for (const { index, row } of edits) {
+    while (next < index) result.push(array[next++]);
+    if (row) result.push(elementOf(row));
+    else next++;
+  }
+  return result.concat(array.slice(next));
 }
 
 /**
