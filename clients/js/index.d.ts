@@ -37,10 +37,10 @@ export interface ClientOptions {
   heartbeatIntervalMs?: number;
 }
 
-/** SkeinClient keeps one connection to Skein, and the channels on it. */
-export class SkeinClient {
-  /** url is that of a mount, such as `wss://example.com/socket` or `/socket`. For long-poll, pass a Socket of phoenix.js instead. */
-  constructor(url: string | { channel(topic: string, params?: object): unknown }, options?: ClientOptions);
+/** ChannelClient keeps one connection to Skein, and the channels on it. It has half the size of SkeinClient. */
+export class ChannelClient {
+  /** url is that of a mount, such as `wss://example.com/socket` or `/socket`. */
+  constructor(url: string, options?: Omit<ClientOptions, "store" | "prefix">);
   readonly state: ConnectionState;
   /** Why the latest attempt was refused: `another user`, or `logged out` or any other text for a user who is logged out. Otherwise null. */
   readonly refusal: string | null;
@@ -58,6 +58,12 @@ export class SkeinClient {
   refreshToken(): Promise<boolean>;
   /** Stays joined to a topic until `leave`. Each call returns its own handle, and all handles of a topic share one channel. */
   join(topic: string, options?: JoinOptions): SkeinChannel;
+}
+
+/** SkeinClient is a ChannelClient that also has lists, queries, a store and long-poll, and that the hooks accept. */
+export class SkeinClient extends ChannelClient {
+  /** url is that of a mount, such as `wss://example.com/socket` or `/socket`. For long-poll, pass a Socket of phoenix.js instead. */
+  constructor(url: string | { channel(topic: string, params?: object): unknown }, options?: ClientOptions);
   /** Keeps a list equal to the backend's until `leave`: a load replaces it, and a message replaces or deletes one item. */
   list<Item = any>(topic: string, options: ListOptions<Item> & RenderedData<readonly (Item | Deletion)[]>): SkeinList<Item>;
   /** Keeps the result of a route fresh until `leave`. It loads again after each event `changed` in its topics, and once a minute. */

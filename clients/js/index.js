@@ -163,6 +163,7 @@ var optionNames = {
     "transport",
     "heartbeatIntervalMs"
   ],
+  ChannelClient: ["expectedUser", "getToken", "params", "onError", "param", "transport", "heartbeatIntervalMs"],
   join: [...ofLoads, "params", "onRestore", "storeCursor"],
   list: ofList,
   query: ofQuery,
@@ -1159,25 +1160,43 @@ var SharedTopic = class {
   }
 };
 
-// src/live/initial-data.js
-function checkStartOptions(caller, { initialData, loadEarly }) {
-  if (typeof initialData === "function" || isPromise(initialData)) {
-    throw new TypeError(`${caller}: initialData must be the data itself, not a function or a promise`);
+// src/login/admission.js
+var anotherUser = "another user";
+var loggedOut = "logged out";
+var unconfirmedUser = "user not confirmed";
+var Admission = class {
+  constructor() {
+    this.refusal = null;
+    this.hasLostLogin = false;
+    this.wasRefused = false;
+    this.admitted = "";
+    this.reported = null;
   }
-  if (typeof (loadEarly ?? false) !== "boolean") throw new TypeError(`${caller}: loadEarly must be true or false`);
-}
-
-// src/base/effect.js
-function returnableFromEffect(promise) {
-  const { apply, bind, call } = Function.prototype;
-  const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
-  for (
-    const name of
-    ["then", "catch", "finally"]
-  ) cleanup[name] = promise[name].bind(promise);
-  cleanup.isSkeinReload = true;
-  return cleanup;
-}
+  admit(credentials) {
+    this.reset();
+    this.admitted = credentials;
+    this.hasLostLogin = false;
+    this.wasRefused = false;
+  }
+  revoke() {
+    this.admitted = "";
+  }
+  loseLogin() {
+    this.revoke();
+    this.hasLostLogin = true;
+  }
+  refuse(reason, report) {
+    this.refusal = reason;
+    this.wasRefused = true;
+    if (reason === this.reported) return;
+    this.reported = reason;
+    report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
+  }
+  reset() {
+    this.refusal = null;
+    this.reported = null;
+  }
+};
 
 // src/base/secrets.js
 var secretParts = /(\?(?=\S*=)|base64url\.bearer\.phx\.)\S+/g;
@@ -1256,43 +1275,375 @@ function jsonIn(text) {
   }
 }
 
-// src/login/admission.js
-var anotherUser = "another user";
-var loggedOut = "logged out";
-var unconfirmedUser = "user not confirmed";
-var Admission = class {
-  constructor() {
-    this.refusal = null;
-    this.hasLostLogin = false;
-    this.wasRefused = false;
-    this.admitted = "";
-    this.reported = null;
+// src/login/token-source.js
+var TokenSource = class {
+  constructor(getToken, options) {
+    this.url = typeof getToken === "function" ? null : urlIn(getToken);
+    if (typeof getToken !== "function" && !this.url?.includes("/")) {
+      throw new TypeError(`${options.caller}: getToken must be a function, or a URL with a slash such as "/token"`);
+    }
+    this.getToken = getToken;
+    this.options = options;
+    this.timeLimit = new TimeLimit(longestRequest);
+    this.controller = null;
   }
-  admit(credentials) {
-    this.reset();
-    this.admitted = credentials;
-    this.hasLostLogin = false;
-    this.wasRefused = false;
+  async request() {
+    const { caller, onLoggedOut, onRequest, report, usual } = this.options;
+    const controller = this.url ? new AbortController() : null;
+    this.controller = controller;
+    onRequest?.();
+    try {
+      const text = await this.timeLimit.within(usual(), `${caller}: getToken`, this.ask(controller?.signal));
+      const token = typeof text === "string" ? text.trim() : "";
+      if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
+      return token;
+    } catch (error) {
+      if (controller?.signal.aborted) return "";
+      controller?.abort();
+      const { status } = Object(error);
+      if (this.url && (status === 401 || status === 403)) onLoggedOut(status);
+      else report(error);
+      return "";
+    }
   }
-  revoke() {
-    this.admitted = "";
+  ask(signal) {
+    const { getToken, options: { credentials } } = this;
+    if (typeof getToken === "function") return getToken();
+    return requestFresh(String(this.url), { signal, credentials }, '{"token": "..."} or a token', tokenIn);
   }
-  loseLogin() {
-    this.revoke();
-    this.hasLostLogin = true;
-  }
-  refuse(reason, report) {
-    this.refusal = reason;
-    this.wasRefused = true;
-    if (reason === this.reported) return;
-    this.reported = reason;
-    report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
-  }
-  reset() {
-    this.refusal = null;
-    this.reported = null;
+  abort() {
+    this.controller?.abort();
   }
 };
+function tokenIn(body) {
+  const value = jsonIn(body);
+  let token = body;
+  if (value !== void 0) token = typeof value === "string" ? value : Object(value).token;
+  return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : void 0;
+}
+
+// src/base/base64.js
+var base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+function toBase64(bytes) {
+  let text = "";
+  for (let bit = 0; bit < 8 * bytes.length; bit += 6) {
+    const pair = bytes[bit >> 3] << 8 | bytes[(bit >> 3) + 1];
+    text += base64Digits[pair >> 10 - (bit & 7) & 63];
+  }
+  return text;
+}
+function fromBase64(text) {
+  const digits = Array.from(text.replace(/=+$/, ""), (digit) => base64Digits.indexOf(digit));
+  return Uint8Array.from({ length: digits.length * 6 >> 3 }, (_, i) => {
+    const first = Math.floor(8 * i / 6);
+    return (digits[first] << 6 | digits[first + 1]) >> 4 - 8 * i % 6;
+  });
+}
+
+// src/login/token.js
+function claimsOf(token) {
+  try {
+    const claims = JSON.parse(textOf(fromBase64(token.split(".")[1])));
+    return typeof claims === "object" ? claims : null;
+  } catch {
+    return null;
+  }
+}
+var Token = class {
+  constructor(source, onNew) {
+    this.source = source;
+    this.onNew = onNew;
+    this.text = "";
+    this.expires = 0;
+    this.isRenewalDue = false;
+    this.renewal = null;
+    this.loginNeedsCheck = false;
+    this.isRequestOutdated = false;
+    this.movedAt = null;
+  }
+  get expired() {
+    return this.expires <= now();
+  }
+  get isUsable() {
+    return !this.expired && !this.loginNeedsCheck;
+  }
+  expire() {
+    this.expires = 0;
+  }
+  renewBeforeNextUse() {
+    this.isRenewalDue = true;
+  }
+  keepForNextUse() {
+    this.isRenewalDue = false;
+  }
+  recheckLoginLater() {
+    if (!this.source.url) return;
+    this.loginNeedsCheck = true;
+    this.isRenewalDue = true;
+  }
+  moved() {
+    if (this.source.url) this.movedAt ??= now();
+  }
+  moveParams() {
+    return this.movedAt === null ? {} : { _skein_away: String(now() - this.movedAt) };
+  }
+  arrived({ checkLogin }) {
+    this.movedAt = null;
+    if (!checkLogin) return;
+    this.isRequestOutdated = true;
+    this.recheckLoginLater();
+  }
+  async prepare() {
+    if (!this.isRenewalDue && !this.expired) return true;
+    const renewal = this.renew();
+    const waitBriefly = () => within(this.source.options.usual(), "", renewal).catch(() => this.expired && renewal);
+    const renewed = this.expired ? renewal : waitBriefly();
+    return await renewed || !this.expired;
+  }
+  forget() {
+    this.text = "";
+    this.expires = 0;
+    this.renewal = null;
+    this.movedAt = null;
+    this.source.abort();
+  }
+  renew() {
+    if (this.renewal) return this.renewal;
+    const began = now();
+    this.isRequestOutdated = false;
+    const renewal = this.source.request().then((text) => {
+      if (this.renewal !== renewal) return false;
+      this.renewal = null;
+      if (text === "") return false;
+      if (this.isRequestOutdated) return this.renew();
+      this.text = text;
+      this.expires = expiryOf(text);
+      this.isRenewalDue = false;
+      if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began);
+      const mayBeOther = this.loginNeedsCheck;
+      this.loginNeedsCheck = false;
+      this.onNew?.(text, mayBeOther);
+      return this.text === text;
+    });
+    this.renewal = renewal;
+    return renewal;
+  }
+};
+function expiryOf(token) {
+  const { exp = Infinity, iat = -Infinity } = claimsOf(token) ?? {};
+  return now() + Math.min(1e3 * Number(exp) - Date.now(), 1e3 * (Number(exp) - Number(iat)));
+}
+
+// src/login/authenticator.js
+var sharedFor = 1e3;
+var Authenticator = class {
+  constructor(owner, getToken, { caller, param, report }, login) {
+    this.owner = owner;
+    this.login = login;
+    const onLoggedOut = () => {
+      this.forget();
+      login.onLoggedOut();
+    };
+    const source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
+    this.token = new Token(source, (...news) => guarded(report, () => login.onToken(...news)));
+    this.inherited = "";
+    this.validAtDial = false;
+    this.obtainedAt = -Infinity;
+    this.obtaining = null;
+    this.endPause = () => {
+    };
+    owner.wire.useToken(() => this.token.text, param);
+  }
+  get currentToken() {
+    return this.token.text;
+  }
+  forget() {
+    this.token.forget();
+    this.endPause();
+  }
+  hurry() {
+    this.endPause();
+    this.token.source.timeLimit.shorten();
+  }
+  confirmLogin() {
+    if (this.token.source.url) void this.obtain(false);
+  }
+  dialed() {
+    const { token } = this;
+    this.inherited = token.text;
+    this.validAtDial = !token.expired;
+    token.renewBeforeNextUse();
+    return token.text;
+  }
+  opened() {
+    this.token.keepForNextUse();
+    if (this.token.loginNeedsCheck) this.confirmLogin();
+  }
+  admitted(advice) {
+    this.token.arrived(advice);
+    if (advice.checkLogin) this.confirmLogin();
+  }
+  expiredInHandshake() {
+    return this.validAtDial && this.token.expired;
+  }
+  joinToken() {
+    const { text } = this.token;
+    return text === this.inherited && this.validAtDial ? "" : text;
+  }
+  async obtain(expired) {
+    const { token } = this;
+    const isRecent = now() - this.obtainedAt < sharedFor;
+    if (isRecent && !token.renewal && token.isUsable) return true;
+    if (expired) token.expire();
+    this.obtaining ??= this.retryUntilRenewed().finally(() => this.obtaining = null);
+    return this.obtaining;
+  }
+  async refresh() {
+    const isRenewed = await this.renew();
+    if (!isRenewed) return false;
+    return this.owner.pushToken();
+  }
+  async renew() {
+    const wasLoggedIn = this.login.isLoggedIn();
+    await this.token.renewal;
+    if (wasLoggedIn && !this.login.isLoggedIn()) return false;
+    return this.token.renew();
+  }
+  async retryUntilRenewed() {
+    const { token, owner } = this;
+    const old = token.text;
+    for (let tries = 1; owner.isOpen; tries++) {
+      const hasNewToken = token.text !== old && token.isUsable;
+      if (hasNewToken || await token.renew()) {
+        this.obtainedAt = now();
+        return true;
+      }
+      if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));
+    }
+    return false;
+  }
+  pause(milliseconds) {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, milliseconds);
+      this.endPause = () => resolve(clearTimeout(timer));
+    });
+  }
+};
+
+// src/login/hints.js
+var credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
+function hintsOf(credentials) {
+  const claims = claimsOf(credentials);
+  const fingerprint = claims ? JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }) : credentials;
+  return claims?.sub === void 0 ? { fingerprint } : { fingerprint, subject: String(claims.sub) };
+}
+
+// src/login/fallback-check.js
+var FallbackUserCheck = class {
+  constructor(expected) {
+    this.expected = expected;
+    this.tokensHaveName = false;
+    this.nameIsInSub = false;
+    this.reference = null;
+    this.wasRefused = false;
+  }
+  confirm(credentials) {
+    this.wasRefused = false;
+    this.reference = null;
+    this.learn(credentials);
+  }
+  refused(reason) {
+    this.wasRefused ||= reason === anotherUser || reason === "login required";
+  }
+  allows(credentials) {
+    const claims = claimsOf(credentials);
+    if (claims && this.tokensHaveName) return this.hasName(claims);
+    if (this.wasRefused) return false;
+    if (!claims) return true;
+    if (this.expected === "") return !claims.sub;
+    return !this.reference || hintsOf(credentials).subject === this.reference.subject;
+  }
+  learn(credentials) {
+    const claims = claimsOf(credentials);
+    if (!claims || this.expected === "") return;
+    const hints = hintsOf(credentials);
+    if (hints.subject === this.expected) this.nameIsInSub = true;
+    if (this.hasName(claims)) this.tokensHaveName = true;
+    this.reference ??= hints;
+  }
+  hasName(claims) {
+    const candidates = this.nameIsInSub ? [claims.sub] : Object.values(claims);
+    return candidates.some((value) => String(value) === this.expected);
+  }
+};
+
+// src/login/logins.js
+var labelOf = (login) => login.appName ?? login.subject;
+var isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === void 0;
+var isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== void 0;
+var storedGuest = { knownUser: "", isGuest: true };
+var Logins = class {
+  constructor() {
+    this.current = {};
+    this.expected = null;
+    this.connectName = null;
+    this.isActive = false;
+    this.isOver = false;
+    this.first = this.current;
+    this.getUser = null;
+  }
+  begin() {
+    if (this.isOver) {
+      this.current.isFollowed = true;
+      this.current = {};
+    }
+    this.isActive = true;
+    this.isOver = false;
+  }
+  end() {
+    if (this.isActive && this.expected === null) this.isOver = true;
+    this.isActive = false;
+  }
+  learn(facts) {
+    const isOtherUser = contradicts(facts, this.current);
+    if (isOtherUser) this.replace();
+    Object.assign(this.current, facts);
+    return isOtherUser;
+  }
+  replace() {
+    this.current.isReplaced = true;
+    this.current = { lastAppName: this.current.lastAppName };
+  }
+  compare(login) {
+    const { current } = this;
+    if (login === current) return "same";
+    if (login === storedGuest) {
+      if (!current.isGreeted) return "undecided";
+      const isNamelessGuest = current.isGuest && !current.knownUser && !labelOf(current);
+      return isNamelessGuest ? "same" : "other";
+    }
+    if (login.isReplaced) return "other";
+    if (differ(login.appName, current.appName)) return "other";
+    const edgeNamedBoth = login.knownUser !== void 0 && current.knownUser !== void 0;
+    const bothAreGuests = !login.knownUser && !current.knownUser;
+    if (edgeNamedBoth && !bothAreGuests) return login.knownUser === current.knownUser ? "same" : "other";
+    if (isBlank(current)) return "undecided";
+    if (seemSame(login, current)) return "same";
+    if (login.knownUser && !current.isGreeted) return "undecided";
+    return "other";
+  }
+};
+var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
+function contradicts(facts, login) {
+  if (differ(login.knownUser, facts.knownUser) || differ(labelOf(login), facts.appName)) return true;
+  const edgeNamedBoth = login.knownUser && facts.knownUser;
+  return !edgeNamedBoth && differ(login.subject, facts.subject);
+}
+function seemSame(a, b) {
+  if (a.subject !== void 0 && b.subject !== void 0) return a.subject === b.subject;
+  if (labelOf(a) !== labelOf(b)) return false;
+  return labelOf(a) !== void 0 || a.fingerprint === b.fingerprint;
+}
 
 // src/login/rendered-for.js
 var everybody = /* @__PURE__ */ Symbol.for("skein.everybody");
@@ -1307,6 +1658,1606 @@ function ownerOf(caller, { initialData, renderedFor }) {
   if (renderedFor === everybody) return everybody;
   if (typeof renderedFor === "string" || Number.isSafeInteger(renderedFor)) return String(renderedFor);
   throw new TypeError(`${caller}: renderedFor must be ${owners}`);
+}
+
+// src/login/identity-state.js
+var IdentityState = class {
+  constructor(owner) {
+    this.owner = owner;
+    this.logins = new Logins();
+    this.admission = new Admission();
+    this.authenticator = null;
+    this.fallbackCheck = null;
+    this.credentials = "";
+    this.attempt = { hasUsersToken: false };
+    this.hasFirstFrame = false;
+    this.edgeNamesUsers = false;
+    this.isClosed = false;
+  }
+  get current() {
+    return this.logins.current;
+  }
+  get expectedUser() {
+    return this.logins.expected;
+  }
+  get refusal() {
+    return this.admission.refusal;
+  }
+  get hasLostLogin() {
+    return this.admission.hasLostLogin;
+  }
+  get isFirstLogin() {
+    return this.current === this.logins.first;
+  }
+  get loginOfNewChannel() {
+    return this.logins.isOver ? {} : this.current;
+  }
+  get tokens() {
+    return this.authenticator;
+  }
+  get token() {
+    return this.authenticator?.token;
+  }
+  compare(login) {
+    return this.logins.compare(login);
+  }
+  mayJoin() {
+    return this.hasFirstFrame || (this.fallbackCheck?.allows(this.credentials) ?? true);
+  }
+  mayShow(login) {
+    if (this.logins.isOver) return false;
+    const verdict = this.compare(login);
+    if (verdict !== "undecided") return verdict === "same";
+    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
+    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(this.current)) !== void 0;
+    return onlyEdgeCanTell && !hasHints && Boolean(this.current.wasOffline);
+  }
+  isStillLoggedIn(login) {
+    if (this.logins.isOver || this.hasLostLogin || this.admission.wasRefused) return false;
+    return this.compare(login) === "same";
+  }
+  mustForget(login) {
+    return !isBlank(login) && this.compare(login) === "other";
+  }
+  mayShowDataOf(owner) {
+    if (owner === everybody) return true;
+    const { current, isOver } = this.logins;
+    const mayHaveLeft = isOver || this.admission.wasRefused;
+    return !mayHaveLeft && current.knownUser === owner && this.mayShowEarlyData(current);
+  }
+  mayShowEarlyData(login) {
+    const isAdmitted = this.owner.isOpen && this.hasFirstFrame;
+    const hasEndedUnknown = login.isFollowed && !isNamed(login) && !login.isGreeted;
+    return !this.isClosed && !this.hasOtherLogin(isAdmitted) && !hasEndedUnknown && !this.mustForget(login);
+  }
+  isCertainlyOther(login) {
+    return login.isReplaced || isNamed(login) || isNamed(this.current);
+  }
+  bestLoginFor(login) {
+    return this.current.isGreeted && this.compare(login) === "same" ? this.current : login;
+  }
+  mayTake({ user, known }) {
+    const { expected, connectName } = this.logins;
+    if (expected === null) return true;
+    if (known !== void 0) return known === expected;
+    return user === expected || connectName !== null && user === connectName;
+  }
+  hasOtherLogin(isAdmitted) {
+    if (this.hasLostLogin) return true;
+    return !isAdmitted && this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
+  }
+  needsDisconnectFor(name) {
+    const { current, expected, isActive } = this.logins;
+    return isActive && expected === null && name !== null && name !== labelOf(current);
+  }
+  handshakeParams() {
+    const { expected } = this.logins;
+    const user = expected !== null && { _skein_user: expected };
+    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.token?.moveParams() };
+  }
+};
+
+// src/login/identity.js
+var userEvent = "skein:user";
+function checkedUser(caller, user) {
+  if (typeof user === "string" || Number.isSafeInteger(user)) return String(user);
+  throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
+}
+var Identity = class extends IdentityState {
+  expect(user, { hasStore }) {
+    const { logins } = this;
+    if (logins.isActive || logins.isOver || logins.expected !== null || hasStore) {
+      throw new Error("SkeinClient: the Socket is in use already; with expectedUser, pass a new one");
+    }
+    logins.expected = user;
+    logins.learn({ appName: user, knownUser: user });
+    this.fallbackCheck = new FallbackUserCheck(user);
+  }
+  useTokens(getToken, options) {
+    this.authenticator = new Authenticator(this.owner, getToken, options, {
+      isLoggedIn: () => this.logins.isActive,
+      onToken: (token, mayBeOther) => {
+        this.learnFrom(token);
+        this.vouchWith(token);
+        if (mayBeOther && this.owner.isOpen) this.reconnectIfTokenDiffers();
+      },
+      onLoggedOut: () => this.loggedOutByBackend(options.report)
+    });
+    return this.authenticator;
+  }
+  useNames(getUser) {
+    this.logins.getUser = getUser;
+    this.askApp();
+  }
+  nameNextLogin(name) {
+    if (!this.logins.isActive) this.logins.connectName = name;
+  }
+  begin() {
+    if (!this.logins.isActive) this.authenticator?.forget();
+    this.logins.begin();
+    guarded(this.owner.report, () => this.askApp());
+    this.owner.identified();
+  }
+  author() {
+    this.askApp();
+    return this.current;
+  }
+  end() {
+    this.logins.end();
+    this.admission.reset();
+    this.attempt = { hasUsersToken: false };
+    this.authenticator?.forget();
+  }
+  close() {
+    this.isClosed = true;
+  }
+  prepare() {
+    this.askApp();
+    if (this.token) return this.token.prepare();
+    this.credentials = this.owner.wire.credentials();
+    this.learnFrom(this.credentials);
+    return true;
+  }
+  dialed() {
+    if (this.authenticator) this.credentials = this.authenticator.dialed();
+    this.hasFirstFrame = false;
+  }
+  tokenExpiredInHandshake() {
+    return this.authenticator?.expiredInHandshake() ?? false;
+  }
+  opened() {
+    this.authenticator?.opened();
+  }
+  receive({ topic, event, payload }) {
+    const { owner, fallbackCheck, credentials } = this;
+    const greeting = topic === "phoenix" && event === userEvent ? Object(payload) : null;
+    if (this.hasFirstFrame && !greeting) return;
+    if (fallbackCheck && !greeting) {
+      owner.drop({ reason: unconfirmedUser });
+      return this.admission.refuse(unconfirmedUser, owner.report);
+    }
+    if (!this.hasFirstFrame) this.authenticator?.admitted({ checkLogin: greeting?.check_login === true });
+    this.hasFirstFrame = true;
+    this.edgeNamesUsers = greeting !== null;
+    if (this.refusal !== null) owner.connector.announce();
+    this.admission.admit(credentials);
+    if (fallbackCheck) fallbackCheck.confirm(credentials);
+    else this.greeted(credentials, greeting);
+    owner.identified();
+  }
+  refused(reason) {
+    this.fallbackCheck?.refused(reason);
+    this.handleRefusal(reason);
+  }
+  channelUserNamed(user, earlier) {
+    const isNewLogin = earlier !== null && earlier !== user && !this.current.knownUser;
+    if (!isNewLogin) return this.reconnectIfTokenDiffers();
+    this.logins.replace();
+    this.reconnect();
+    this.owner.identified();
+  }
+  reconnectIfTokenDiffers() {
+    const token = this.token?.text;
+    if (!this.edgeNamesUsers || !token) return;
+    if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
+  }
+  pinToken() {
+    this.fallbackCheck?.learn(this.credentials);
+  }
+  hurry() {
+    this.authenticator?.hurry();
+  }
+  pageLeft() {
+    if (isNamed(this.current)) this.authenticator?.forget();
+    this.token?.recheckLoginLater();
+  }
+  sessionEnded() {
+    this.authenticator?.forget();
+  }
+  policyViolated() {
+    this.token?.renewBeforeNextUse();
+  }
+  edgeIsBusy() {
+    this.token?.keepForNextUse();
+  }
+  extraAttemptFailed() {
+    this.token?.keepForNextUse();
+  }
+  connectionLost() {
+    this.token?.recheckLoginLater();
+  }
+  connectionMoved() {
+    this.token?.moved();
+  }
+  attemptEnded() {
+    this.admission.refusal = null;
+    this.attempt = { hasUsersToken: false };
+  }
+  noteOffline() {
+    if (this.refusal !== null || this.current.wasOffline) return false;
+    this.logins.learn({ wasOffline: true });
+    return true;
+  }
+  greeted(credentials, greeting) {
+    const facts = { ...hintsOf(credentials), isGreeted: true };
+    if (greeting) {
+      const { user } = greeting;
+      facts.isGuest = !user;
+      if (user || !this.token) facts.knownUser = String(user);
+    }
+    this.logins.learn(facts);
+  }
+  askApp() {
+    const { logins } = this;
+    const name = logins.connectName ?? (logins.getUser && String(logins.getUser() ?? ""));
+    if (name === null || name === this.current.lastAppName || logins.expected !== null) return;
+    const isOtherUser = logins.learn({ appName: name, lastAppName: name });
+    if (isOtherUser) {
+      this.authenticator?.forget();
+      this.reconnect();
+    }
+    this.owner.identified();
+  }
+  learnFrom(credentials) {
+    const { logins, fallbackCheck, owner } = this;
+    const before = logins.current;
+    this.askApp();
+    if (logins.current !== before) return;
+    if (fallbackCheck) return fallbackCheck.learn(credentials);
+    const isNamedByEdge = this.edgeNamesUsers && logins.current.knownUser;
+    if (logins.isOver || isNamedByEdge) return;
+    const isOtherUser = logins.learn(hintsOf(credentials));
+    if (isOtherUser) this.reconnect();
+    owner.identified();
+  }
+  vouchWith(token) {
+    this.attempt.hasUsersToken = hintsOf(token).subject === this.logins.expected;
+    if (this.attempt.hasUsersToken) this.owner.notifyUserListeners();
+  }
+  reconnect() {
+    this.owner.drop({ reason: "user changed" });
+  }
+  handleRefusal(reason) {
+    const { admission, token } = this;
+    const mayBeOutdated = token && admission.admitted === this.credentials;
+    if (reason === anotherUser) {
+      admission.loseLogin();
+      this.authenticator?.forget();
+    } else {
+      admission.revoke();
+      token?.renewBeforeNextUse();
+    }
+    if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
+  }
+  loggedOutByBackend(report) {
+    const { admission, owner } = this;
+    if (owner.connector.state === "closed") return;
+    if (owner.connector.busy) owner.drop({ reason: loggedOut });
+    else if (admission.refusal !== loggedOut) owner.connector.announce();
+    admission.loseLogin();
+    admission.refuse(loggedOut, report);
+  }
+};
+
+// src/channel/outbox.js
+var maxQueued = 5e3;
+var maxQueuedSize = 16 * 2 ** 20;
+var maxInFlight = 32;
+var maxInFlightSize = 64 * 2 ** 10;
+var temporaryReasons = [
+  "unavailable",
+  "overloaded",
+  "timeout",
+  "earlier push failed",
+  "unmatched topic",
+  "token expired"
+];
+var isTemporary = (reason) => temporaryReasons.includes(String(reason));
+var numberOf = (ref) => String(ref).split(";")[0];
+var abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
+var Outbox = class {
+  constructor(owner) {
+    this.owner = owner;
+    this.queue = /* @__PURE__ */ new Set();
+    this.size = 0;
+    this.attempts = /* @__PURE__ */ new Map();
+    this.round = /* @__PURE__ */ new Set();
+    this.backlog = /* @__PURE__ */ new Set();
+    this.failures = 0;
+    this.pause = void 0;
+    this.postponed = null;
+    this.watchers = /* @__PURE__ */ new Set();
+  }
+  get next() {
+    const ready = this.owner.isJoined && this.pause === void 0 && !this.owner.store?.blocksSending;
+    return ready ? this.queue.values().next().value : void 0;
+  }
+  find(ref) {
+    return this.attempts.get(numberOf(ref));
+  }
+  add(message, signal) {
+    const { event, reply } = message;
+    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
+    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
+    const isTooLarge = this.queue.size > 0 && this.size + message.size > maxQueuedSize;
+    if (this.queue.size >= maxQueued || isTooLarge) return reply.reject(new SendError(event, "queue full"));
+    const abort = () => this.cancel(message, signal?.reason);
+    signal?.addEventListener("abort", abort);
+    message.unlisten = () => signal?.removeEventListener("abort", abort);
+    this.queue.add(message);
+    this.size += message.size;
+    this.owner.store?.add(message);
+    this.flush();
+  }
+  merge(messages, timeOf) {
+    const mergedWith = (present) => new Set([...present, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    this.queue = mergedWith(this.queue);
+    for (const { size } of messages) this.size += size;
+    for (const watcher of this.watchers) watcher.due = mergedWith(watcher.due);
+  }
+  watch(onRestore, report, { queued }) {
+    const show = (message) => callListener(report, () => onRestore(message));
+    const watcher = { due: new Set(queued ? this.queue : []), show };
+    this.watchers.add(watcher);
+    return () => {
+      watcher.due.clear();
+      this.watchers.delete(watcher);
+    };
+  }
+  announce() {
+    const { identity } = this.owner.connection;
+    for (const { due, show } of this.watchers) {
+      for (const message of due) {
+        const { login, event, payload, key, reply } = message;
+        if (!identity.mayShow(login)) continue;
+        due.delete(message);
+        message.announced = true;
+        show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
+      }
+    }
+  }
+  remove(message, { replied }) {
+    message.unlisten?.();
+    for (const { due } of this.watchers) due.delete(message);
+    for (const ref of message.refs) this.attempts.delete(ref);
+    this.round.delete(message);
+    this.backlog.delete(message);
+    this.queue.delete(message);
+    this.size -= message.size;
+    if (this.queue.size === 0 || message === this.postponed) this.endPause();
+    this.owner.connection.sizes.passed(message);
+    this.owner.store?.remove(message, replied);
+  }
+  fail(message, error) {
+    this.remove(message, { replied: false });
+    message.reply.reject(error);
+    this.flushSoon();
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+  cancel(message, reason) {
+    if (!this.queue.has(message)) return;
+    this.owner.store?.tellCancelled(message);
+    this.fail(message, reason ?? abortError(message.event));
+  }
+  giveUp(message, reason) {
+    this.fail(message, new SendError(message.event, reason));
+  }
+  endedElsewhere(message, { sent, response }) {
+    message.announced = true;
+    this.remove(message, { replied: sent });
+    if (sent) message.reply.resolve(response);
+    else message.reply.reject(abortError(message.event));
+    this.flushSoon();
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+  identified() {
+    const { identity } = this.owner.connection;
+    for (const message of this.queue) {
+      if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
+      else message.login = identity.bestLoginFor(message.login);
+    }
+    soon(() => this.announce());
+    this.flushSoon();
+  }
+  clear(reason) {
+    for (const message of [...this.queue]) this.giveUp(message, reason);
+  }
+  joined() {
+    this.backlog = new Set(this.queue);
+    this.flush();
+  }
+  interrupt(reason) {
+    const [oldest] = this.round;
+    if (oldest && reason) this.countFailure(oldest, reason);
+    this.round.clear();
+    this.owner.connection.sizes.passed();
+  }
+  endPause() {
+    clearTimeout(this.pause);
+    this.pause = void 0;
+    this.postponed = null;
+  }
+  flushSoon() {
+    soon(() => this.flush());
+  }
+  flush() {
+    if (!this.next) return;
+    const { round } = this;
+    const { identity, sizes } = this.owner.connection;
+    let size = 0;
+    for (const message of this.queue) {
+      size += message.size;
+      if (round.has(message)) continue;
+      const isRoundFull = this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize;
+      if (round.size > 0 && isRoundFull) return;
+      if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
+      this.transmit(message);
+    }
+  }
+  transmit(message) {
+    const { connection } = this.owner;
+    const { event, key, payload } = message;
+    const number = connection.wire.makeRef();
+    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
+    this.round.add(message);
+    message.refs.push(number);
+    this.attempts.set(number, message);
+    try {
+      this.owner.write(event, payload, ref);
+    } catch (error) {
+      this.fail(message, error);
+    }
+  }
+  replied(reply, ref) {
+    const message = this.find(ref);
+    if (!message) return;
+    const { status, response } = reply;
+    const reason = response?.reason;
+    if (status === "error" && isTemporary(reason)) {
+      const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
+      if (isOfThisRound) this.postpone(message, reply);
+      return;
+    }
+    this.failures = 0;
+    if (status === "ok") this.owner.store?.tellSent(message, response);
+    this.remove(message, { replied: true });
+    if (status === "ok") message.reply.resolve(response);
+    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : status, reply));
+    this.flush();
+  }
+  postpone(message, { response }) {
+    this.round.clear();
+    this.owner.connection.sizes.passed(message);
+    const delay = Math.max(repeatAfterMs(this.failures++), retryTime(response));
+    this.postponed = message;
+    this.pause = setTimeout(() => {
+      this.endPause();
+      this.flush();
+    }, delay);
+    const reason = String(response?.reason);
+    if (reason !== "earlier push failed") this.countFailure(message, reason);
+  }
+  countFailure(message, reason) {
+    if (++message.failures !== worthReporting) return;
+    const { owner } = this;
+    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
+    soon(() => this.queue.has(message) && owner.reporterOf(message)(error));
+  }
+};
+
+// src/channel/token-renewal.js
+var tokenExpired = "token expired";
+var unauthorized = "unauthorized";
+var tokenReasons = [
+  tokenExpired,
+  "token invalid",
+  "token required",
+  "not allowed by token",
+  "not allowed for this user",
+  unauthorized,
+  "login required",
+  anotherUser
+];
+var TokenRenewal = class {
+  constructor(owner) {
+    this.owner = owner;
+    this.inherits = false;
+    this.buffered = false;
+    this.pace = new TokenPace();
+    this.pushes = /* @__PURE__ */ new Map();
+    this.waiting = false;
+    this.freshToken = "not needed";
+    this.timer = void 0;
+  }
+  get tokens() {
+    const { connection, wire } = this.owner;
+    const { tokens } = connection.identity;
+    const params = tokens && guarded(connection.report, () => wire.params());
+    return params?.token || params?.access_token ? null : tokens;
+  }
+  params() {
+    const { tokens } = this;
+    this.buffered = !this.owner.connection.isOpen;
+    if (!tokens || this.inherits || this.buffered) return {};
+    const text = tokens.joinToken();
+    return text === "" ? {} : { token: text };
+  }
+  holdJoin() {
+    if (this.freshToken === "not needed" && this.tokens) this.freshToken = "needed";
+  }
+  async releaseJoin() {
+    const { owner } = this;
+    if (this.freshToken !== "needed" || !owner.connection.isOpen) return;
+    this.freshToken = "requested";
+    const isRenewed = await owner.connection.identity.tokens?.renew();
+    this.freshToken = isRenewed ? "not needed" : "needed";
+    if (owner.ended) return;
+    if (isRenewed) owner.joinNow();
+    else owner.pause();
+    owner.onChange();
+  }
+  opened() {
+    if (!this.buffered) return;
+    const params = this.params();
+    if ("token" in params) this.owner.abandon("token missing");
+  }
+  joined() {
+    if (!this.inherits) this.pace = new TokenPace();
+  }
+  expired() {
+    void this.renewNow(tokenExpired);
+  }
+  joinRejected(reason) {
+    const tokenMayHelp = tokenReasons.includes(String(reason)) || String(reason).startsWith("private channel:");
+    if (!tokenMayHelp) return;
+    this.inherits = reason === "token invalid";
+    this.renewUnlessPaused(reason);
+  }
+  channelFailed(reason) {
+    this.cancel();
+    if (reason === tokenExpired) this.renewUnlessPaused(reason);
+  }
+  replied({ status, response }, ref) {
+    const reason = status === "error" && response?.reason;
+    const endTokenPush = this.pushes.get(ref);
+    endTokenPush?.(status === "ok");
+    if (endTokenPush && status === "ok") clearTimeout(this.timer);
+    const mustRepeatPush = endTokenPush && isTemporary(reason);
+    if (reason === tokenExpired || reason === unauthorized || mustRepeatPush) this.renewAfterPause(reason);
+  }
+  renewUnlessPaused(reason) {
+    if (this.waiting) return;
+    const isDue = this.pace.take();
+    if (isDue) void this.renewNow(reason);
+  }
+  renewAfterPause(reason) {
+    if (!this.tokens || this.waiting || !this.owner.isJoined) return;
+    const wait = this.pace.notBefore - now();
+    clearTimeout(this.timer);
+    if (wait > 0) this.timer = setTimeout(() => this.renewAfterPause(reason), wait);
+    else this.renewUnlessPaused(reason);
+  }
+  cancel() {
+    clearTimeout(this.timer);
+    for (const end of this.pushes.values()) end(true);
+  }
+  async renewNow(reason) {
+    const { tokens } = this;
+    if (!tokens || this.waiting) return;
+    this.waiting = true;
+    const obtained = await tokens.obtain(reason === tokenExpired).finally(() => this.waiting = false);
+    if (obtained) await this.push();
+  }
+  async useNewToken() {
+    if (this.tokens) this.owner.joinNow();
+    return this.push();
+  }
+  async push() {
+    const { owner, pushes } = this;
+    const { wire } = owner.connection;
+    const token = this.tokens?.currentToken;
+    if (!token || !owner.isJoined) return true;
+    const ref = wire.makeRef();
+    const isReplaced = await new Promise((resolve) => {
+      const timer = setTimeout(resolve, wire.timing.timeout, false);
+      pushes.set(ref, (result) => {
+        clearTimeout(timer);
+        resolve(result);
+      });
+      owner.write("skein:token", { token }, ref);
+    });
+    pushes.delete(ref);
+    return isReplaced;
+  }
+};
+
+// src/channel/channel.js
+var isMessage = (frame) => positionOf(frame) !== void 0 || !/^(phx|chan_reply)_/.test(frame.event);
+var namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
+var ChannelState = class {
+  constructor(connection, wire) {
+    this.connection = connection;
+    this.wire = wire;
+    this.login = connection.identity.loginOfNewChannel;
+    this.user = null;
+    this.outbox = new Outbox(this);
+    this.renewal = new TokenRenewal(this);
+    this.readers = /* @__PURE__ */ new Set();
+    this.cursor = null;
+    this.store = null;
+    this.presence = null;
+    this.onChange = () => {
+    };
+    this.reporterOf = () => connection.report;
+    this.wanted = false;
+    this.deferred = false;
+    this.isReturning = false;
+    this.owesAttempt = false;
+    this.wasRefused = false;
+    this.failures = 0;
+    this.timeLimit = new TimeLimit();
+    this.retryAfter = new RetryAfter();
+    this.timer = void 0;
+    this.response = null;
+    this.replayMark = -1;
+    this.error = null;
+    if (!this.ended) connection.channels.add(this);
+  }
+  get ended() {
+    return this.wire.status === "closed";
+  }
+  get isJoined() {
+    return this.wire.status === "joined" && this.connection.isOpen;
+  }
+  get isBehind() {
+    return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
+  }
+  get isReplaying() {
+    return this.connection.heartbeats.repliedRef <= this.replayMark;
+  }
+  get isPausing() {
+    return this.wire.status === "waiting" && this.failures > 0 && this.renewal.freshToken !== "requested";
+  }
+  write(event, payload, ref = this.connection.wire.makeRef()) {
+    this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
+  }
+  after(milliseconds, action) {
+    clearTimeout(this.timer);
+    this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : void 0;
+  }
+  join() {
+    guarded(this.connection.report, () => this.wire.join());
+    this.onChange();
+  }
+  joinNow() {
+    if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
+  }
+  askToReturn() {
+    const edgeIsBusy = this.error?.retry_after_ms !== void 0;
+    if (!this.isReturning || edgeIsBusy) return;
+    this.owesAttempt = this.wire.status === "joining" || this.renewal.freshToken === "requested";
+    if (this.owesAttempt) return;
+    this.renewal.holdJoin();
+    this.joinNow();
+  }
+  beginJoin() {
+    const { connection, store } = this;
+    clearTimeout(this.timer);
+    this.wanted = true;
+    this.outbox.interrupt();
+    connection.identity.pinToken();
+    const mayJoin = connection.identity.mayJoin();
+    this.deferred = !mayJoin || store !== null && !store.restoreCursor();
+    if (this.deferred) return false;
+    void this.renewal.releaseJoin();
+    return this.renewal.freshToken === "not needed";
+  }
+  joinParams() {
+    return { ...this.renewal.params(), ...this.cursor?.params() };
+  }
+  joined(reply) {
+    const { cursor } = this;
+    clearTimeout(this.timer);
+    this.login = this.connection.identity.current;
+    this.failures = 0;
+    this.response = reply;
+    this.error = null;
+    this.isReturning = this.owesAttempt = false;
+    this.retryAfter.release();
+    this.timeLimit.succeeded();
+    this.renewal.joined();
+    this.presence?.expectState();
+    const continued = cursor?.joined(reply?._skein ?? {}) ?? null;
+    this.replayMark = continued === null ? -1 : this.connection.heartbeats.sentRef;
+    const delay = refetchDelay(reply?._skein);
+    for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null, delay);
+    this.outbox.joined();
+  }
+  joinTimedOut() {
+    const { connection, timeLimit, wire } = this;
+    if (!connection.isOpen) return;
+    const isWorthReporting = timeLimit.timedOut();
+    if (isWorthReporting) connection.report(stalledError(`joins of "${wire.topic}" time out`));
+  }
+  pause() {
+    const pause = this.connection.wire.timing.rejoinAfterMs(++this.failures);
+    this.after(this.retryAfter.extend(pause), () => this.joinNow());
+  }
+  abandon(reason) {
+    const { status } = this.wire;
+    if (this.connection.isOpen) this.outbox.interrupt();
+    if (status === "joined" || status === "joining") this.wire.abandon(reason);
+  }
+  receive(frame) {
+    const { event, payload, ref } = frame;
+    if (namesUser(frame)) {
+      this.userNamed(String(Object(payload).user));
+      return false;
+    }
+    const isInOrder = this.cursor?.receive(frame) ?? true;
+    if (!isInOrder) return false;
+    if (event === "phx_reply") this.replied(Object(payload), ref);
+    if (event === "phx_error") this.failed(Object(payload).reason);
+    if (event === "skein:token_expired") this.renewal.expired();
+    if (!isMessage(frame)) return true;
+    this.presence?.receive(event, payload);
+    for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
+    return true;
+  }
+  userNamed(user) {
+    const earlier = this.user;
+    this.user = user;
+    this.connection.identity.channelUserNamed(user, earlier);
+  }
+  replied(reply, ref) {
+    if (ref !== this.wire.joinRef) {
+      this.renewal.replied(reply, ref);
+      this.outbox.replied(reply, ref);
+    } else if (reply.status !== "ok") {
+      this.joinRejected(reply.response ?? {});
+    }
+    const reason = reply.status === "error" && reply.response?.reason;
+    if (reason === anotherUser || reason === "token of another user") {
+      this.connection.identity.reconnectIfTokenDiffers();
+    }
+  }
+  joinRejected(response) {
+    const { inherits } = this.renewal;
+    this.error = response;
+    this.retryAfter.refused(response);
+    this.renewal.joinRejected(response.reason);
+    const triesWithoutToken = this.renewal.inherits && !inherits;
+    this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === void 0;
+  }
+  failed(reason) {
+    const { connector, isOpen } = this.connection;
+    this.error = null;
+    if (isOpen) this.outbox.interrupt(typeof reason === "string" ? reason : "channel failed");
+    else this.outbox.interrupt(connector.state === "closed" ? void 0 : "connection lost");
+    this.renewal.channelFailed(reason);
+  }
+  opened() {
+    this.failures = 0;
+    this.renewal.opened();
+    this.joinNow();
+  }
+  restored() {
+    this.identified();
+    this.onChange();
+  }
+  identified() {
+    if (this.connection.identity.mustForget(this.login)) this.forgetUser();
+    this.outbox.identified();
+    this.store?.identified();
+    for (const reader of this.readers) {
+      if (reader.waiting.length > 0) reader.proceed();
+    }
+    if (this.deferred) this.joinNow();
+  }
+  forgetUser() {
+    const { identity } = this.connection;
+    const certain = identity.isCertainlyOther(this.login);
+    this.cursor?.forget({ position: certain });
+    this.login = identity.current;
+    this.user = this.response = null;
+    this.presence?.clear();
+    for (const reader of this.readers) {
+      if (certain) reader.forget();
+      else reader.loadAtNextJoin();
+    }
+    if (this.cursor) this.abandon("user changed");
+    this.onChange();
+  }
+  closed(payload) {
+    const wasOpen = this.connection.channels.delete(this);
+    if (!wasOpen) return;
+    clearTimeout(this.timer);
+    this.error = { ...typeof payload === "object" ? payload : null };
+    this.renewal.cancel();
+    this.presence?.clear();
+    for (const reader of this.readers) reader.finish();
+    this.outbox.clear("channel closed");
+    this.store?.channelClosed();
+  }
+};
+
+// src/base/device.js
+function watchDevice(listener) {
+  const scope = globalThis.window ?? globalThis;
+  const { document } = scope;
+  const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
+  const events = [
+    [scope, "online", () => listener.wake(true)],
+    [scope, "offline", () => listener.offline()],
+    [scope, "pagehide", () => listener.suspend()],
+    [scope, "pageshow", () => listener.wake(false)],
+    [document, "visibilitychange", shown],
+    [document, "resume", shown]
+  ];
+  for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
+  return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
+}
+function pageIsHidden() {
+  return (globalThis.window ?? globalThis).document?.visibilityState === "hidden";
+}
+function pageIsHiding() {
+  return globalThis.window?.event?.type === "pagehide";
+}
+
+// src/connection/connector.js
+var Connector = class {
+  constructor(target) {
+    this.target = target;
+    this.state = "closed";
+    this.listeners = /* @__PURE__ */ new Set();
+    this.transitions = 0;
+    this.failures = 0;
+    this.retryAfter = new RetryAfter();
+    this.skippedPause = new SkippedPause();
+    this.timer = void 0;
+    this.unwatch = () => {
+    };
+  }
+  get busy() {
+    return this.state === "connecting" || this.state === "open";
+  }
+  enter(state) {
+    clearTimeout(this.timer);
+    this.transitions++;
+    if (state === this.state) return;
+    if (this.state === "closed") this.unwatch = watchDevice(this);
+    if (state === "closed") this.unwatch();
+    this.state = state;
+    this.announce();
+  }
+  announce() {
+    const { state } = this;
+    for (const listener of this.listeners) soon(() => this.listeners.has(listener) && listener(state));
+  }
+  after(milliseconds, action) {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(action, milliseconds);
+  }
+  async start() {
+    if (this.state === "closed") await this.attempt();
+  }
+  stop() {
+    this.failures = 0;
+    this.skippedPause.end();
+    this.enter("closed");
+  }
+  async attempt() {
+    this.enter("connecting");
+    const { target, transitions } = this;
+    try {
+      const preparing = target.prepare();
+      const ready = preparing === true || await preparing;
+      if (transitions !== this.transitions) return;
+      if (ready) target.dial();
+      else this.fail();
+    } catch (error) {
+      this.fail();
+      target.report(withoutSecrets(error));
+    }
+  }
+  fail() {
+    this.skippedPause.end();
+    if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
+  }
+  wait(pause) {
+    this.enter("waiting");
+    this.after(this.retryAfter.extend(pause), () => {
+      this.wait(longestPause);
+      this.target.redial();
+    });
+  }
+  wake(networkChanged) {
+    if (networkChanged) this.failures = 0;
+    if (this.state === "waiting") this.wait(0);
+    if (this.busy) this.target.probe(networkChanged);
+  }
+  offline() {
+    this.target.offline?.();
+  }
+  suspend() {
+    if (this.state === "closed") return;
+    this.wait(longestPause);
+    this.target.suspend();
+  }
+};
+
+// src/connection/heartbeats.js
+var longReplay = 64 * 2 ** 10;
+var replayPause = 250;
+var maxRounds = 8;
+var Heartbeats = class {
+  constructor(owner) {
+    this.owner = owner;
+    this.sentRef = 0;
+    this.repliedRef = 0;
+    this.proofAfterRef = -1;
+    this.size = 0;
+    this.rounds = 0;
+    this.timer = void 0;
+    this.listeners = /* @__PURE__ */ new Set();
+  }
+  get awaitsProof() {
+    return this.repliedRef <= this.proofAfterRef;
+  }
+  opened() {
+    clearTimeout(this.timer);
+    this.repliedRef = this.sentRef;
+    this.proofAfterRef = -1;
+    this.size = this.rounds = 0;
+  }
+  send() {
+    const { wire } = this.owner;
+    const ref = wire.makeRef();
+    this.sentRef = Number(ref);
+    wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
+    return ref;
+  }
+  requireProof() {
+    this.proofAfterRef = this.sentRef;
+    this.announce();
+  }
+  receive({ topic, event, ref }, size) {
+    this.size += size;
+    const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
+    if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
+    const replayMayContinue = this.rounds > 0 && this.size >= longReplay;
+    this.size = 0;
+    if (replayMayContinue) {
+      this.rounds--;
+      this.timer = setTimeout(() => this.owner.isOpen && this.send(), replayPause);
+    } else {
+      this.rounds = 0;
+      this.repliedRef = Number(ref);
+      this.announce();
+    }
+  }
+  request(mark) {
+    if (!this.owner.isOpen || this.repliedRef > mark) return;
+    if (this.repliedRef < this.sentRef) return;
+    this.rounds = maxRounds;
+    this.send();
+  }
+  announce() {
+    for (const listener of [...this.listeners]) guarded(this.owner.report, listener);
+  }
+};
+
+// src/connection/read-timeout.js
+var ReadTimeout = class {
+  constructor(owner) {
+    this.owner = owner;
+    this.timeLimit = new TimeLimit();
+    this.openedAt = 0;
+    this.checkRef = null;
+  }
+  opened() {
+    this.openedAt = now();
+    this.checkRef = null;
+  }
+  cancelCheck() {
+    this.checkRef = null;
+  }
+  timedOut() {
+    const isWorthReporting = this.timeLimit.timedOut();
+    if (isWorthReporting) this.report();
+  }
+  broken() {
+    if (now() - this.openedAt < usualTimeLimit) return;
+    const isWorthReporting = this.timeLimit.failed();
+    if (isWorthReporting) this.report();
+  }
+  report() {
+    void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
+  }
+  receive({ ref }) {
+    if (this.timeLimit.failures > 0) soon(() => this.check(ref));
+  }
+  check(ref) {
+    const { owner } = this;
+    if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
+      this.checkRef = null;
+    } else if (this.checkRef === null) {
+      this.checkRef = owner.heartbeats.send();
+    } else if (this.checkRef === ref) {
+      this.timeLimit.succeeded();
+      if (owner.wire.polls) owner.heartbeats.send();
+    }
+  }
+};
+
+// src/connection/size-guard.js
+var suspicionLimit = 4;
+var minProxyLimit = 64 * 2 ** 10;
+var SizeGuard = class {
+  constructor(channels) {
+    this.channels = channels;
+    this.suspects = /* @__PURE__ */ new Set();
+    this.largest = { ref: "", size: 0 };
+  }
+  reset() {
+    this.largest = { ref: "", size: 0 };
+  }
+  written(ref, data) {
+    const size = typeof data === "string" ? data.length : data.byteLength;
+    if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
+  }
+  refused() {
+    this.blame(2);
+  }
+  perhapsRefused() {
+    if (this.largest.size > minProxyLimit) this.blame(1);
+  }
+  blame(weight) {
+    const { ref } = this.largest;
+    this.reset();
+    for (const { outbox } of this.channels) {
+      const message = outbox.find(ref);
+      if (!message) continue;
+      this.suspects.add(message);
+      message.suspicion += weight;
+      if (message.suspicion >= suspicionLimit) outbox.giveUp(message, "message too large");
+    }
+  }
+  admits(message) {
+    if (this.suspects.size === 0) return true;
+    const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
+    if (this.suspects.has(message)) return outboxes.every(({ round }) => round.size === 0);
+    return !outboxes.some(({ next }) => next && this.suspects.has(next));
+  }
+  passed(message) {
+    if (this.suspects.size === 0) return;
+    const wasSuspect = message && this.suspects.delete(message);
+    if (wasSuspect) message.suspicion = 0;
+    for (const { outbox } of this.channels) outbox.flushSoon();
+  }
+};
+
+// src/connection/connection.js
+var closeNormal = 1e3;
+var closeSessionGone = 3410;
+var closeKicked = 1001;
+var closePolicy = 1008;
+var closeTooLarge = 1009;
+var closeRestart = 1012;
+var closeForbidden = 4403;
+var closeRefused = 4429;
+var brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone];
+var moveEvent = "skein:move";
+var Connection = class {
+  constructor(wire) {
+    this.wire = wire;
+    this.connector = new Connector(this);
+    this.channels = /* @__PURE__ */ new Set();
+    this.identity = new Identity(this);
+    this.connector.listeners.add((state) => state === "waiting" && this.noteOffline());
+    this.sizes = new SizeGuard(this.channels);
+    this.userListeners = /* @__PURE__ */ new Set();
+    this.opens = 0;
+    this.isMoveAnnounced = false;
+    this.report = reporter(void 0);
+    this.onOpen = () => {
+    };
+    this.whileHidden = false;
+    this.handshakeLimit = new TimeLimit(longestRequest);
+    this.readTimeout = new ReadTimeout(this);
+    this.heartbeats = new Heartbeats(this);
+    this.heartbeatDue = Infinity;
+    this.replyDue = Infinity;
+  }
+  get isOpen() {
+    return this.connector.state === "open";
+  }
+  get hasSlept() {
+    return now() > this.heartbeatDue + usualTimeLimit;
+  }
+  connect() {
+    this.identity.begin();
+    return this.connector.start();
+  }
+  disconnect(closing) {
+    this.connector.stop();
+    this.identity.end();
+    this.wire.hangUp(closing);
+    this.notifyUserListeners();
+  }
+  prepare() {
+    this.replyDue = Infinity;
+    return this.identity.prepare();
+  }
+  dial() {
+    this.expectOpen();
+    this.wire.dial();
+  }
+  redial() {
+    guarded(this.report, () => this.wire.redial());
+  }
+  pauseAfter(failures) {
+    const pause = guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures));
+    return pause ?? backoff.reconnectAfterMs(failures);
+  }
+  expectOpen() {
+    this.identity.dialed();
+    this.connector.enter("connecting");
+    this.replyDue = Infinity;
+    this.expectReply(Math.max(this.handshakeLimit.limit(), this.wire.timing.timeout));
+  }
+  expectReply(limit) {
+    this.replyDue = Math.min(this.replyDue, now() + limit);
+    const left = Math.max(this.replyDue - now(), 0);
+    const interval = this.wire.timing.heartbeatIntervalMs;
+    if (this.isOpen && left > interval) {
+      return this.connector.after(interval, () => this.checkConnection(left - interval));
+    }
+    this.connector.after(left, () => {
+      if (this.isOpen) this.readTimeout.timedOut();
+      else this.handshakeLimit.timedOut();
+      this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
+    });
+  }
+  opened(announce) {
+    if (this.identity.tokenExpiredInHandshake()) return this.drop({ reason: "token expired" });
+    this.connector.enter("open");
+    this.isMoveAnnounced = false;
+    this.handshakeLimit.succeeded();
+    this.readTimeout.opened();
+    this.heartbeats.opened();
+    this.planHeartbeat();
+    this.sizes.reset();
+    this.identity.opened();
+    this.opens++;
+    this.onOpen();
+    announce?.();
+    for (const channel of this.channels) channel.opened();
+  }
+  receive(frame, data) {
+    if (!this.isOpen) return true;
+    this.identity.receive(frame);
+    if (!this.isOpen) return false;
+    this.connector.failures = 0;
+    this.connector.retryAfter.release();
+    if (this.replyDue < Infinity) this.planHeartbeat();
+    this.readTimeout.receive(frame);
+    this.heartbeats.receive(frame, typeof data === "string" ? data.length : data.byteLength);
+    if (frame.topic === "phoenix" && frame.event === moveEvent) this.moveAnnounced(frame.payload);
+    return this.isOpen;
+  }
+  moveAnnounced(payload) {
+    this.isMoveAnnounced = true;
+    if (!this.wire.polls) this.drop({ code: closeRestart, reason: String(Object(payload).reason ?? "") });
+  }
+  planHeartbeat() {
+    const { heartbeatIntervalMs } = this.wire.timing;
+    this.replyDue = Infinity;
+    this.heartbeatDue = this.wire.polls ? Infinity : now() + heartbeatIntervalMs;
+    this.connector.after(heartbeatIntervalMs, () => {
+      if (!this.wire.polls) this.checkConnection(this.readTimeout.timeLimit.limit(heartbeatIntervalMs));
+    });
+  }
+  checkConnection(limit) {
+    this.expectReply(limit);
+    this.readTimeout.cancelCheck();
+    this.heartbeats.send();
+  }
+  offline() {
+    this.heartbeats.requireProof();
+  }
+  probe() {
+    if (this.isOpen && this.hasSlept) this.heartbeats.requireProof();
+    this.identity.hurry();
+    if (this.isOpen) this.checkConnection(usualTimeLimit);
+    else this.expectReply(usualTimeLimit);
+  }
+  probeIfSlept() {
+    if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
+  }
+  suspend() {
+    this.identity.pageLeft();
+    this.wire.hangUp();
+  }
+  drop(closing) {
+    this.closed(closing);
+    this.wire.hangUp(closing);
+  }
+  closed({ code, reason = "" }) {
+    const refusal = Object(jsonIn(reason));
+    if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
+    if (code === closePolicy) this.identity.policyViolated();
+    if (code === closeTooLarge) this.sizes.refused();
+    if (code === closeRefused) this.refused(refusal);
+    if (this.isOpen) {
+      if (brokenCodes.includes(Number(code))) this.readTimeout.broken();
+      const isPlanned = code === closeRefused || code === closeRestart && !this.hasSlept;
+      if (isPlanned) this.identity.connectionMoved();
+      else this.identity.connectionLost();
+    }
+    if (this.connector.busy) {
+      this.identity.attemptEnded();
+      this.planNextAttempt();
+    }
+    if (code === closeForbidden) this.identity.refused(String(refusal.reason ?? "rejected"));
+  }
+  planNextAttempt() {
+    const { connector, identity, isOpen } = this;
+    const restOfPause = connector.skippedPause.end();
+    if (isOpen && this.isMoveAnnounced) {
+      const pause = this.pauseAfter(++connector.failures);
+      connector.wait(isUsualPause(pause) ? connector.skippedPause.skip(pause) : pause);
+    } else if (!isOpen && restOfPause > 0) {
+      identity.extraAttemptFailed();
+      connector.wait(restOfPause);
+    } else {
+      connector.fail();
+    }
+  }
+  refused(refusal) {
+    this.connector.retryAfter.refused(refusal);
+    this.identity.edgeIsBusy();
+  }
+  noteOffline() {
+    if (!this.identity.noteOffline()) return;
+    for (const { outbox } of this.channels) outbox.announce();
+  }
+  async pushToken() {
+    const results = await Promise.all(Array.from(this.channels, ({ renewal }) => renewal.useNewToken()));
+    return results.every(Boolean);
+  }
+  identified() {
+    for (const channel of this.channels) channel.identified();
+    this.notifyUserListeners();
+  }
+  notifyUserListeners() {
+    for (const listener of [...this.userListeners]) guarded(this.report, listener);
+  }
+};
+
+// src/transport/frame.js
+var binaryFields = [["join_ref", "topic", "event"], ["join_ref", "ref", "topic", "status"], ["topic", "event"]];
+function encodeFrame({ join_ref, ref, topic, event, payload }) {
+  if (!(payload instanceof ArrayBuffer)) return JSON.stringify([join_ref, ref, topic, event, payload]);
+  const fields = [join_ref, ref, topic, event].map((field) => Array.from(bytesOf(field ?? "")));
+  if (fields.some(({ length }) => length > 255)) {
+    throw new TypeError(`send "${event}": the topic of a binary message must have at most 255 bytes`);
+  }
+  const header = [0, ...fields.map(({ length }) => length), ...fields.flat()];
+  const bytes = new Uint8Array(header.length + payload.byteLength);
+  bytes.set(header);
+  bytes.set(new Uint8Array(payload), header.length);
+  return bytes.buffer;
+}
+function decodeFrame(data) {
+  if (typeof data === "string") {
+    const [join_ref2, ref2, topic2, event2, payload] = JSON.parse(data);
+    return { join_ref: join_ref2, ref: ref2, topic: topic2, event: event2, payload };
+  }
+  const bytes = new Uint8Array(data);
+  const names = binaryFields[bytes[0]];
+  const fields = {};
+  let start = 1 + names.length;
+  for (const [i, name] of names.entries()) {
+    const end = start + bytes[1 + i];
+    fields[name] = textOf(bytes.subarray(start, end));
+    start = end;
+  }
+  const { join_ref = null, ref = null, topic, event = "phx_reply", status } = fields;
+  const body = data.slice(start);
+  return { join_ref, ref, topic, event, payload: status === void 0 ? body : { status, response: body } };
+}
+
+// src/transport/websocket.js
+function closeQuietly(conn, code, reason) {
+  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {
+  };
+  conn.close(code, reason);
+}
+var WebSocketWire = class {
+  constructor(caller, url, { params, transport, heartbeatIntervalMs = 3e4 }) {
+    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) {
+      const rule = "the URL must be that of a mount, such as wss://example.com/socket or /socket";
+      throw new TypeError(`${caller}: ${rule}; put a query into params`);
+    }
+    if (!(heartbeatIntervalMs > 0)) throw new TypeError(`${caller}: heartbeatIntervalMs must be a positive number`);
+    this.caller = caller;
+    this.url = url;
+    this.params = () => currentParams(params);
+    this.protocols = /** @type {() => string[] | undefined} */
+    (() => void 0);
+    this.transport = transport;
+    this.timing = { ...backoff, timeout: usualTimeLimit, heartbeatIntervalMs };
+    this.polls = false;
+    this.conn = /** @type {Transport | null} */
+    null;
+    this.refs = 0;
+    this.channels = /** @type {Map<string, WebSocketChannel>} */
+    /* @__PURE__ */ new Map();
+    this.connection = new Connection(this);
+  }
+  credentials() {
+    return credentialsIn(this.params());
+  }
+  useToken(current, param) {
+    const { params } = this;
+    if (param) this.params = () => ({ ...params(), [param]: current() });
+    else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
+  }
+  dial() {
+    const { connection, url, transport = globalThis.WebSocket } = this;
+    if (!transport) {
+      const advice = 'pass the class of the package "ws" as the option transport';
+      throw new TypeError(`${this.caller}: this platform has no WebSocket; ${advice}`);
+    }
+    const absolute = url.startsWith("/") ? new URL(url, location.href).href : url;
+    const mount = absolute.replace(/^http/, "ws").replace(/\/$/, "");
+    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.identity.handshakeParams() }).join("&");
+    const conn = (
+      new transport(`${mount}/websocket?${query}`, this.protocols())
+    );
+    this.conn = conn;
+    conn.binaryType = "arraybuffer";
+    conn.onopen = () => connection.opened();
+    conn.onclose = (event) => connection.drop(event);
+    conn.onerror = () => connection.isOpen || connection.drop({});
+    conn.onmessage = ({ data }) => {
+      const frame = guarded(connection.report, () => decodeFrame(data));
+      if (frame && connection.receive(frame, data)) this.channels.get(frame.topic)?.receive(frame);
+    };
+  }
+  redial() {
+    void this.connection.connector.attempt();
+  }
+  hangUp() {
+    if (this.conn) closeQuietly(this.conn, closeNormal, "");
+    this.conn = null;
+    for (const { state } of this.channels.values()) state.abandon("connection lost");
+  }
+  makeRef() {
+    return String(++this.refs);
+  }
+  write(frame) {
+    if (!this.connection.isOpen) return;
+    const data = encodeFrame(frame);
+    this.connection.sizes.written(frame.ref, data);
+    this.conn?.send(data);
+  }
+  channel(topic, params) {
+    const channel = new WebSocketChannel(this, topic, params);
+    this.channels.set(topic, channel);
+    return channel.state;
+  }
+};
+function queryOf(params, parent) {
+  return Object.entries(params).flatMap(([key, value]) => {
+    const name = parent ? `${parent}[${key}]` : key;
+    if (value === void 0 || value === null) return [];
+    if (typeof value === "object") return queryOf(value, name);
+    return `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
+  });
+}
+var WebSocketChannel = class {
+  constructor(socket, topic, params) {
+    this.socket = socket;
+    this.topic = topic;
+    this.params = params;
+    this.status = /** @type {import("../../index.js").ChannelStatus} */
+    "waiting";
+    this.joinRef = /** @type {string | null} */
+    null;
+    this.state = new ChannelState(socket.connection, this);
+  }
+  join() {
+    const { socket, state } = this;
+    if (!state.beginJoin() || !socket.connection.isOpen) return;
+    this.status = "joining";
+    this.joinRef = socket.makeRef();
+    state.after(state.timeLimit.limit(), () => {
+      state.write("phx_leave", {});
+      this.abandon("timeout");
+      state.joinTimedOut();
+    });
+    state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
+  }
+  receive(frame) {
+    const { state } = this;
+    const { event, payload, ref, join_ref } = frame;
+    if (join_ref && join_ref !== this.joinRef) return;
+    const reply = event === "phx_reply" && ref === this.joinRef && this.status === "joining" ? Object(payload) : null;
+    if (event === "phx_close") return this.close(payload);
+    if (this.status !== "joined" && !reply && event !== "phx_error" && !namesUser(frame)) return;
+    state.receive(frame);
+    if (reply?.status === "ok") {
+      this.status = "joined";
+      state.joined(reply.response);
+    } else if ((reply || event === "phx_error") && !state.ended) {
+      this.status = "waiting";
+      state.pause();
+    }
+    state.onChange();
+  }
+  abandon(reason) {
+    if (this.status === "joining") this.joinRef = null;
+    this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
+  }
+  leave() {
+    if (this.joinRef) this.state.write("phx_leave", {});
+    this.close(null);
+  }
+  close(payload) {
+    this.status = "closed";
+    this.socket.channels.delete(this.topic);
+    this.state.closed(payload);
+    this.state.onChange();
+  }
+};
+
+// src/channel-client.js
+var ChannelClient = class {
+  constructor(url, options = {}, client = plainClient(url, options)) {
+    const { connection } = client;
+    const { connector, identity } = connection;
+    Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
+    Object.defineProperty(this, "refusal", { enumerable: true, get: () => identity.refusal });
+    this.onState = (listener) => {
+      return subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
+    };
+    this.connect = client.connect.bind(client);
+    this.disconnect = () => connection.disconnect();
+    this.networkAvailable = () => connector.wake(true);
+    this.refreshToken = async () => connector.state !== "closed" && Boolean(await identity.tokens?.refresh());
+    this.join = client.join.bind(client);
+    this.close = client.close.bind(client);
+  }
+};
+function plainClient(url, options) {
+  if (options.store) throw new TypeError("ChannelClient: the option store needs a SkeinClient");
+  if (isSocket(url)) throw new TypeError("ChannelClient: a Socket of phoenix.js needs a SkeinClient");
+  return new Client("ChannelClient", options, () => new WebSocketWire("ChannelClient", String(url), options));
+}
+var isSocket = (url) => typeof Object(url).channel === "function";
+var Client = class {
+  constructor(caller, options, createWire) {
+    const { expectedUser, getToken, onError, param, transport } = options;
+    warnOfUnknown(caller, options);
+    checkFunctions(caller, { onError, transport });
+    const { connection } = createWire();
+    this.connection = connection;
+    this.topics = /** @type {Map<string, SharedTopic>} */
+    /* @__PURE__ */ new Map();
+    this.closed = false;
+    if (onError) connection.report = reporter(onError);
+    if (getToken !== void 0 && getToken !== null) {
+      connection.identity.useTokens(getToken, { caller, param, report: connection.report });
+    }
+    this.expectedUser = "expectedUser" in options ? checkedUser(caller, expectedUser) : null;
+    if (this.expectedUser !== null) {
+      const hasStore = [...connection.channels].some((channel) => channel.store);
+      connection.identity.expect(this.expectedUser, { hasStore });
+    }
+  }
+  connect(user = null) {
+    const { identity } = this.connection;
+    if (this.closed) throw new Error("connect: the client is closed; create a new one");
+    if (user !== null && typeof user !== "string" && typeof user !== "number") {
+      throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
+    }
+    const name = user === null ? null : String(user);
+    if (identity.needsDisconnectFor(name)) this.connection.disconnect();
+    identity.nameNextLogin(name);
+    this.connection.whileHidden = true;
+    void this.connection.connect();
+  }
+  join(name, options, hook) {
+    return handleOf(this.addScreen(name, options, hook));
+  }
+  addScreen(name, options = {}, hook) {
+    const { onLoad, onGap, onRestore, onError, params } = options;
+    warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
+    if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
+    if (typeof name !== "string" || name === "") {
+      throw new TypeError('join: the topic must be a string such as "room:1"');
+    }
+    checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
+    checkJSON([name, params], `join "${name}": the topic or a parameter`);
+    const topic = this.topics.get(name) ?? this.open(name);
+    const report = reporter((error) => (options.onError ?? this.connection.report)(error));
+    this.addStore(topic, hook?.store, report);
+    const screen = new Screen(topic, options, report, hook);
+    screen.reopen = () => this.reopen(name, screen);
+    topic.add(screen);
+    if (this.closed) void topic.close();
+    return screen;
+  }
+  addStore() {
+  }
+  reopen(name, screen) {
+    if (this.closed || !screen.channel.ended) return;
+    const existing = this.topics.get(name);
+    const topic = existing && !existing.channel.ended ? existing : this.open(name);
+    this.addStore(topic);
+    topic.takeOver(screen);
+  }
+  open(name) {
+    const { topics } = this;
+    const topic = new SharedTopic(this.connection.wire, name, () => topics.get(name) === topic && topics.delete(name));
+    topics.set(name, topic);
+    return topic;
+  }
+  close() {
+    const { connection } = this;
+    this.closed = true;
+    connection.identity.close();
+    const closings = [...this.topics.values()].map((topic) => topic.close());
+    connection.disconnect();
+    const saved = this.confirmWrites(closings);
+    saved.catch(connection.report);
+    return saved;
+  }
+  async confirmWrites(closings) {
+    await Promise.all(closings);
+  }
+};
+
+// src/live/initial-data.js
+function checkStartOptions(caller, { initialData, loadEarly }) {
+  if (typeof initialData === "function" || isPromise(initialData)) {
+    throw new TypeError(`${caller}: initialData must be the data itself, not a function or a promise`);
+  }
+  if (typeof (loadEarly ?? false) !== "boolean") throw new TypeError(`${caller}: loadEarly must be true or false`);
+}
+
+// src/base/effect.js
+function returnableFromEffect(promise) {
+  const { apply, bind, call } = Function.prototype;
+  const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
+  for (
+    const name of
+    ["then", "catch", "finally"]
+  ) cleanup[name] = promise[name].bind(promise);
+  cleanup.isSkeinReload = true;
+  return cleanup;
 }
 
 // src/live/early-gate.js
@@ -1473,44 +3424,15 @@ function orderOf(sort) {
   if (field === "id") return (a, b) => sign * byId(a, b);
   return (a, b) => sign * byValue(a.item[field], b.item[field]) || byId(a, b);
 }
-function merged(sorted, added, compare) {
-  const result = [];
-  let next = 0;
-  for (const element of [...added].sort(compare)) {
-    let low = next;
-    let high = sorted.length;
-    while (low < high) {
-      const middle = low + high >>> 1;
-      if (compare(sorted[middle], element) < 0) low = middle + 1;
-      else high = middle;
-    }
-    while (next < low) result.push(sorted[next++]);
-    result.push(element);
+function placeIn(sorted, element, compare) {
+  let low = 0;
+  let high = sorted.length;
+  while (low < high) {
+    const middle = low + high >>> 1;
+    if (compare(sorted[middle], element) < 0) low = middle + 1;
+    else high = middle;
   }
-  return result.concat(sorted.slice(next));
-}
-
-// src/base/device.js
-function watchDevice(listener) {
-  const scope = globalThis.window ?? globalThis;
-  const { document } = scope;
-  const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
-  const events = [
-    [scope, "online", () => listener.wake(true)],
-    [scope, "offline", () => listener.offline()],
-    [scope, "pagehide", () => listener.suspend()],
-    [scope, "pageshow", () => listener.wake(false)],
-    [document, "visibilitychange", shown],
-    [document, "resume", shown]
-  ];
-  for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
-  return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
-}
-function pageIsHidden() {
-  return (globalThis.window ?? globalThis).document?.visibilityState === "hidden";
-}
-function pageIsHiding() {
-  return globalThis.window?.event?.type === "pagehide";
+  return low;
 }
 
 // src/live/reloads.js
@@ -2073,6 +3995,8 @@ var Rows = class {
     this.all = /* @__PURE__ */ new Map();
     this.capacity = minGrowth;
     this.sorted = [];
+    this.items = [];
+    this.replaced = /* @__PURE__ */ new Set();
     this.added = /* @__PURE__ */ new Set();
     this.changed = false;
     this.count = 0;
@@ -2097,8 +4021,8 @@ var Rows = class {
     if (known?.item) this.count--;
     if (known) {
       row.version ??= known.version;
-      known.item = null;
-      this.added.delete(known);
+      const wasUnsorted = this.added.delete(known);
+      if (known.item && !wasUnsorted) this.replaced.add(known);
       this.all.delete(row.id);
     }
     row.putNumber = ++this.puts;
@@ -2111,6 +4035,8 @@ var Rows = class {
     const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
     this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
     this.sorted = [];
+    this.items = [];
+    this.replaced = /* @__PURE__ */ new Set();
     this.added = /* @__PURE__ */ new Set();
     this.changed = true;
     this.count = 0;
@@ -2130,13 +4056,39 @@ var Rows = class {
     }
   }
   sort(compare, { anew }) {
-    const kept = this.sorted.filter(({ item }) => item);
-    if (anew) kept.sort(compare);
-    this.sorted = merged(kept, [...this.added], compare);
+    if (anew) {
+      const kept = this.sorted.filter((row) => !this.replaced.has(row));
+      this.sorted = [...kept, ...this.added].sort(compare);
+      this.items = this.sorted.map(({ item }) => item);
+    } else {
+      this.edit([...this.replaced].map((row) => ({ index: this.indexOf(row, compare) })));
+      this.edit([...this.added].sort(compare).map((row) => ({ index: placeIn(this.sorted, row, compare), row })));
+    }
+    this.replaced = /* @__PURE__ */ new Set();
     this.added = /* @__PURE__ */ new Set();
     this.changed = false;
   }
+  indexOf(row, compare) {
+    const at = placeIn(this.sorted, row, compare);
+    return this.sorted[at] === row ? at : this.sorted.indexOf(row);
+  }
+  edit(edits) {
+    if (edits.length === 0) return;
+    edits.sort((a, b) => a.index - b.index);
+    this.sorted = edited(this.sorted, edits, (row) => row);
+    this.items = edited(this.items, edits, ({ item }) => item);
+  }
 };
+function edited(array, edits, elementOf) {
+  const result = array.slice(0, edits[0].index);
+  let next = result.length;
+  for (const { index, row } of edits) {
+    while (next < index) result.push(array[next++]);
+    if (row) result.push(elementOf(row));
+    else next++;
+  }
+  return result.concat(array.slice(next));
+}
 function isOutdated({ version }, known) {
   if (version === void 0 || known.version === void 0) return false;
   return known.item ? version < known.version : version <= known.version;
@@ -2172,7 +4124,7 @@ function initialItems(topic, { initialData, sort }) {
   } catch {
     rows.sort(byId, { anew: true });
   }
-  return rows.sorted.map(({ item }) => item);
+  return rows.items;
 }
 var LiveList = class {
   constructor(connection, topic, options, join) {
@@ -2311,6 +4263,7 @@ var LiveList = class {
   }
   keepItems(items) {
     this.rows.sorted.forEach((row, i) => row.item = items[i]);
+    this.rows.items = items.slice();
     this.items = items;
   }
   async fetchRows(signal) {
@@ -2406,7 +4359,7 @@ var LiveList = class {
       if (badSort === null) void Promise.resolve(this.badSort).then(this.report);
     }
     this.sortedBy = sort;
-    const sorted = rows.sorted.map(({ item }) => item);
+    const sorted = rows.items.slice();
     if (items.length === 0) guarded(this.report, () => warnOfUnknownField(this.channel.topic, sort, sorted));
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
     return this.items;
@@ -2531,212 +4484,6 @@ function handleOfList(list) {
     leave: (options) => list.leave(options)
   };
 }
-
-// src/channel/outbox.js
-var maxQueued = 5e3;
-var maxQueuedSize = 16 * 2 ** 20;
-var maxInFlight = 32;
-var maxInFlightSize = 64 * 2 ** 10;
-var temporaryReasons = [
-  "unavailable",
-  "overloaded",
-  "timeout",
-  "earlier push failed",
-  "unmatched topic",
-  "token expired"
-];
-var isTemporary = (reason) => temporaryReasons.includes(String(reason));
-var numberOf = (ref) => String(ref).split(";")[0];
-var abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
-var Outbox = class {
-  constructor(owner) {
-    this.owner = owner;
-    this.queue = /* @__PURE__ */ new Set();
-    this.size = 0;
-    this.attempts = /* @__PURE__ */ new Map();
-    this.round = /* @__PURE__ */ new Set();
-    this.backlog = /* @__PURE__ */ new Set();
-    this.failures = 0;
-    this.pause = void 0;
-    this.postponed = null;
-    this.watchers = /* @__PURE__ */ new Set();
-  }
-  get next() {
-    const ready = this.owner.isJoined && this.pause === void 0 && !this.owner.store?.blocksSending;
-    return ready ? this.queue.values().next().value : void 0;
-  }
-  find(ref) {
-    return this.attempts.get(numberOf(ref));
-  }
-  add(message, signal) {
-    const { event, reply } = message;
-    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
-    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
-    const isTooLarge = this.queue.size > 0 && this.size + message.size > maxQueuedSize;
-    if (this.queue.size >= maxQueued || isTooLarge) return reply.reject(new SendError(event, "queue full"));
-    const abort = () => this.cancel(message, signal?.reason);
-    signal?.addEventListener("abort", abort);
-    message.unlisten = () => signal?.removeEventListener("abort", abort);
-    this.queue.add(message);
-    this.size += message.size;
-    this.owner.store?.add(message);
-    this.flush();
-  }
-  merge(messages, timeOf) {
-    const mergedWith = (present) => new Set([...present, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
-    this.queue = mergedWith(this.queue);
-    for (const { size } of messages) this.size += size;
-    for (const watcher of this.watchers) watcher.due = mergedWith(watcher.due);
-  }
-  watch(onRestore, report, { queued }) {
-    const show = (message) => callListener(report, () => onRestore(message));
-    const watcher = { due: new Set(queued ? this.queue : []), show };
-    this.watchers.add(watcher);
-    return () => {
-      watcher.due.clear();
-      this.watchers.delete(watcher);
-    };
-  }
-  announce() {
-    const { identity } = this.owner.connection;
-    for (const { due, show } of this.watchers) {
-      for (const message of due) {
-        const { login, event, payload, key, reply } = message;
-        if (!identity.mayShow(login)) continue;
-        due.delete(message);
-        message.announced = true;
-        show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
-      }
-    }
-  }
-  remove(message, { replied }) {
-    message.unlisten?.();
-    for (const { due } of this.watchers) due.delete(message);
-    for (const ref of message.refs) this.attempts.delete(ref);
-    this.round.delete(message);
-    this.backlog.delete(message);
-    this.queue.delete(message);
-    this.size -= message.size;
-    if (this.queue.size === 0 || message === this.postponed) this.endPause();
-    this.owner.connection.sizes.passed(message);
-    this.owner.store?.remove(message, replied);
-  }
-  fail(message, error) {
-    this.remove(message, { replied: false });
-    message.reply.reject(error);
-    this.flushSoon();
-    if (this.queue.size === 0) this.owner.onChange();
-  }
-  cancel(message, reason) {
-    if (!this.queue.has(message)) return;
-    this.owner.store?.tellCancelled(message);
-    this.fail(message, reason ?? abortError(message.event));
-  }
-  giveUp(message, reason) {
-    this.fail(message, new SendError(message.event, reason));
-  }
-  endedElsewhere(message, { sent, response }) {
-    message.announced = true;
-    this.remove(message, { replied: sent });
-    if (sent) message.reply.resolve(response);
-    else message.reply.reject(abortError(message.event));
-    this.flushSoon();
-    if (this.queue.size === 0) this.owner.onChange();
-  }
-  identified() {
-    const { identity } = this.owner.connection;
-    for (const message of this.queue) {
-      if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
-      else message.login = identity.bestLoginFor(message.login);
-    }
-    soon(() => this.announce());
-    this.flushSoon();
-  }
-  clear(reason) {
-    for (const message of [...this.queue]) this.giveUp(message, reason);
-  }
-  joined() {
-    this.backlog = new Set(this.queue);
-    this.flush();
-  }
-  interrupt(reason) {
-    const [oldest] = this.round;
-    if (oldest && reason) this.countFailure(oldest, reason);
-    this.round.clear();
-    this.owner.connection.sizes.passed();
-  }
-  endPause() {
-    clearTimeout(this.pause);
-    this.pause = void 0;
-    this.postponed = null;
-  }
-  flushSoon() {
-    soon(() => this.flush());
-  }
-  flush() {
-    if (!this.next) return;
-    const { round } = this;
-    const { identity, sizes } = this.owner.connection;
-    let size = 0;
-    for (const message of this.queue) {
-      size += message.size;
-      if (round.has(message)) continue;
-      const isRoundFull = this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize;
-      if (round.size > 0 && isRoundFull) return;
-      if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
-      this.transmit(message);
-    }
-  }
-  transmit(message) {
-    const { connection } = this.owner;
-    const { event, key, payload } = message;
-    const number = connection.wire.makeRef();
-    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
-    this.round.add(message);
-    message.refs.push(number);
-    this.attempts.set(number, message);
-    try {
-      this.owner.write(event, payload, ref);
-    } catch (error) {
-      this.fail(message, error);
-    }
-  }
-  replied(reply, ref) {
-    const message = this.find(ref);
-    if (!message) return;
-    const { status, response } = reply;
-    const reason = response?.reason;
-    if (status === "error" && isTemporary(reason)) {
-      const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
-      if (isOfThisRound) this.postpone(message, reply);
-      return;
-    }
-    this.failures = 0;
-    if (status === "ok") this.owner.store?.tellSent(message, response);
-    this.remove(message, { replied: true });
-    if (status === "ok") message.reply.resolve(response);
-    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : status, reply));
-    this.flush();
-  }
-  postpone(message, { response }) {
-    this.round.clear();
-    this.owner.connection.sizes.passed(message);
-    const delay = Math.max(repeatAfterMs(this.failures++), retryTime(response));
-    this.postponed = message;
-    this.pause = setTimeout(() => {
-      this.endPause();
-      this.flush();
-    }, delay);
-    const reason = String(response?.reason);
-    if (reason !== "earlier push failed") this.countFailure(message, reason);
-  }
-  countFailure(message, reason) {
-    if (++message.failures !== worthReporting) return;
-    const { owner } = this;
-    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
-    soon(() => this.queue.has(message) && owner.reporterOf(message)(error));
-  }
-};
 
 // src/live/query.js
 var changeEvent = "changed";
@@ -3051,675 +4798,6 @@ function handleOfQuery(query) {
     leave: () => query.leave()
   };
 }
-
-// src/login/token-source.js
-var TokenSource = class {
-  constructor(getToken, options) {
-    this.url = typeof getToken === "function" ? null : urlIn(getToken);
-    if (typeof getToken !== "function" && !this.url?.includes("/")) {
-      throw new TypeError(`${options.caller}: getToken must be a function, or a URL with a slash such as "/token"`);
-    }
-    this.getToken = getToken;
-    this.options = options;
-    this.timeLimit = new TimeLimit(longestRequest);
-    this.controller = null;
-  }
-  async request() {
-    const { caller, onLoggedOut, onRequest, report, usual } = this.options;
-    const controller = this.url ? new AbortController() : null;
-    this.controller = controller;
-    onRequest?.();
-    try {
-      const text = await this.timeLimit.within(usual(), `${caller}: getToken`, this.ask(controller?.signal));
-      const token = typeof text === "string" ? text.trim() : "";
-      if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
-      return token;
-    } catch (error) {
-      if (controller?.signal.aborted) return "";
-      controller?.abort();
-      const { status } = Object(error);
-      if (this.url && (status === 401 || status === 403)) onLoggedOut(status);
-      else report(error);
-      return "";
-    }
-  }
-  ask(signal) {
-    const { getToken, options: { credentials } } = this;
-    if (typeof getToken === "function") return getToken();
-    return requestFresh(String(this.url), { signal, credentials }, '{"token": "..."} or a token', tokenIn);
-  }
-  abort() {
-    this.controller?.abort();
-  }
-};
-function tokenIn(body) {
-  const value = jsonIn(body);
-  let token = body;
-  if (value !== void 0) token = typeof value === "string" ? value : Object(value).token;
-  return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : void 0;
-}
-
-// src/base/base64.js
-var base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-function toBase64(bytes) {
-  let text = "";
-  for (let bit = 0; bit < 8 * bytes.length; bit += 6) {
-    const pair = bytes[bit >> 3] << 8 | bytes[(bit >> 3) + 1];
-    text += base64Digits[pair >> 10 - (bit & 7) & 63];
-  }
-  return text;
-}
-function fromBase64(text) {
-  const digits = Array.from(text.replace(/=+$/, ""), (digit) => base64Digits.indexOf(digit));
-  return Uint8Array.from({ length: digits.length * 6 >> 3 }, (_, i) => {
-    const first = Math.floor(8 * i / 6);
-    return (digits[first] << 6 | digits[first + 1]) >> 4 - 8 * i % 6;
-  });
-}
-
-// src/login/token.js
-function claimsOf(token) {
-  try {
-    const claims = JSON.parse(textOf(fromBase64(token.split(".")[1])));
-    return typeof claims === "object" ? claims : null;
-  } catch {
-    return null;
-  }
-}
-var Token = class {
-  constructor(source, onNew) {
-    this.source = source;
-    this.onNew = onNew;
-    this.text = "";
-    this.expires = 0;
-    this.isRenewalDue = false;
-    this.renewal = null;
-    this.loginNeedsCheck = false;
-    this.isRequestOutdated = false;
-    this.movedAt = null;
-  }
-  get expired() {
-    return this.expires <= now();
-  }
-  get isUsable() {
-    return !this.expired && !this.loginNeedsCheck;
-  }
-  expire() {
-    this.expires = 0;
-  }
-  renewBeforeNextUse() {
-    this.isRenewalDue = true;
-  }
-  keepForNextUse() {
-    this.isRenewalDue = false;
-  }
-  recheckLoginLater() {
-    if (!this.source.url) return;
-    this.loginNeedsCheck = true;
-    this.isRenewalDue = true;
-  }
-  moved() {
-    if (this.source.url) this.movedAt ??= now();
-  }
-  moveParams() {
-    return this.movedAt === null ? {} : { _skein_away: String(now() - this.movedAt) };
-  }
-  arrived({ checkLogin }) {
-    this.movedAt = null;
-    if (!checkLogin) return;
-    this.isRequestOutdated = true;
-    this.recheckLoginLater();
-  }
-  async prepare() {
-    if (!this.isRenewalDue && !this.expired) return true;
-    const renewal = this.renew();
-    const waitBriefly = () => within(this.source.options.usual(), "", renewal).catch(() => this.expired && renewal);
-    const renewed = this.expired ? renewal : waitBriefly();
-    return await renewed || !this.expired;
-  }
-  forget() {
-    this.text = "";
-    this.expires = 0;
-    this.renewal = null;
-    this.movedAt = null;
-    this.source.abort();
-  }
-  renew() {
-    if (this.renewal) return this.renewal;
-    const began = now();
-    this.isRequestOutdated = false;
-    const renewal = this.source.request().then((text) => {
-      if (this.renewal !== renewal) return false;
-      this.renewal = null;
-      if (text === "") return false;
-      if (this.isRequestOutdated) return this.renew();
-      this.text = text;
-      this.expires = expiryOf(text);
-      this.isRenewalDue = false;
-      if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began);
-      const mayBeOther = this.loginNeedsCheck;
-      this.loginNeedsCheck = false;
-      this.onNew?.(text, mayBeOther);
-      return this.text === text;
-    });
-    this.renewal = renewal;
-    return renewal;
-  }
-};
-function expiryOf(token) {
-  const { exp = Infinity, iat = -Infinity } = claimsOf(token) ?? {};
-  return now() + Math.min(1e3 * Number(exp) - Date.now(), 1e3 * (Number(exp) - Number(iat)));
-}
-
-// src/login/authenticator.js
-var sharedFor = 1e3;
-var Authenticator = class {
-  constructor(owner, getToken, { caller, param, report }, login) {
-    this.owner = owner;
-    this.login = login;
-    const onLoggedOut = () => {
-      this.forget();
-      login.onLoggedOut();
-    };
-    const source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
-    this.token = new Token(source, (...news) => guarded(report, () => login.onToken(...news)));
-    this.inherited = "";
-    this.validAtDial = false;
-    this.obtainedAt = -Infinity;
-    this.obtaining = null;
-    this.endPause = () => {
-    };
-    owner.wire.useToken(() => this.token.text, param);
-  }
-  get currentToken() {
-    return this.token.text;
-  }
-  forget() {
-    this.token.forget();
-    this.endPause();
-  }
-  hurry() {
-    this.endPause();
-    this.token.source.timeLimit.shorten();
-  }
-  confirmLogin() {
-    if (this.token.source.url) void this.obtain(false);
-  }
-  dialed() {
-    const { token } = this;
-    this.inherited = token.text;
-    this.validAtDial = !token.expired;
-    token.renewBeforeNextUse();
-    return token.text;
-  }
-  opened() {
-    this.token.keepForNextUse();
-    if (this.token.loginNeedsCheck) this.confirmLogin();
-  }
-  admitted(advice) {
-    this.token.arrived(advice);
-    if (advice.checkLogin) this.confirmLogin();
-  }
-  expiredInHandshake() {
-    return this.validAtDial && this.token.expired;
-  }
-  joinToken() {
-    const { text } = this.token;
-    return text === this.inherited && this.validAtDial ? "" : text;
-  }
-  async obtain(expired) {
-    const { token } = this;
-    const isRecent = now() - this.obtainedAt < sharedFor;
-    if (isRecent && !token.renewal && token.isUsable) return true;
-    if (expired) token.expire();
-    this.obtaining ??= this.retryUntilRenewed().finally(() => this.obtaining = null);
-    return this.obtaining;
-  }
-  async refresh() {
-    const isRenewed = await this.renew();
-    if (!isRenewed) return false;
-    return this.owner.pushToken();
-  }
-  async renew() {
-    const wasLoggedIn = this.login.isLoggedIn();
-    await this.token.renewal;
-    if (wasLoggedIn && !this.login.isLoggedIn()) return false;
-    return this.token.renew();
-  }
-  async retryUntilRenewed() {
-    const { token, owner } = this;
-    const old = token.text;
-    for (let tries = 1; owner.isOpen; tries++) {
-      const hasNewToken = token.text !== old && token.isUsable;
-      if (hasNewToken || await token.renew()) {
-        this.obtainedAt = now();
-        return true;
-      }
-      if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));
-    }
-    return false;
-  }
-  pause(milliseconds) {
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, milliseconds);
-      this.endPause = () => resolve(clearTimeout(timer));
-    });
-  }
-};
-
-// src/login/hints.js
-var credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
-function hintsOf(credentials) {
-  const claims = claimsOf(credentials);
-  const fingerprint = claims ? JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }) : credentials;
-  return claims?.sub === void 0 ? { fingerprint } : { fingerprint, subject: String(claims.sub) };
-}
-
-// src/login/fallback-check.js
-var FallbackUserCheck = class {
-  constructor(expected) {
-    this.expected = expected;
-    this.tokensHaveName = false;
-    this.nameIsInSub = false;
-    this.reference = null;
-    this.wasRefused = false;
-  }
-  confirm(credentials) {
-    this.wasRefused = false;
-    this.reference = null;
-    this.learn(credentials);
-  }
-  refused(reason) {
-    this.wasRefused ||= reason === anotherUser || reason === "login required";
-  }
-  allows(credentials) {
-    const claims = claimsOf(credentials);
-    if (claims && this.tokensHaveName) return this.hasName(claims);
-    if (this.wasRefused) return false;
-    if (!claims) return true;
-    if (this.expected === "") return !claims.sub;
-    return !this.reference || hintsOf(credentials).subject === this.reference.subject;
-  }
-  learn(credentials) {
-    const claims = claimsOf(credentials);
-    if (!claims || this.expected === "") return;
-    const hints = hintsOf(credentials);
-    if (hints.subject === this.expected) this.nameIsInSub = true;
-    if (this.hasName(claims)) this.tokensHaveName = true;
-    this.reference ??= hints;
-  }
-  hasName(claims) {
-    const candidates = this.nameIsInSub ? [claims.sub] : Object.values(claims);
-    return candidates.some((value) => String(value) === this.expected);
-  }
-};
-
-// src/login/logins.js
-var labelOf = (login) => login.appName ?? login.subject;
-var isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === void 0;
-var isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== void 0;
-var storedGuest = { knownUser: "", isGuest: true };
-var Logins = class {
-  constructor() {
-    this.current = {};
-    this.expected = null;
-    this.connectName = null;
-    this.isActive = false;
-    this.isOver = false;
-    this.first = this.current;
-    this.getUser = null;
-  }
-  begin() {
-    if (this.isOver) {
-      this.current.isFollowed = true;
-      this.current = {};
-    }
-    this.isActive = true;
-    this.isOver = false;
-  }
-  end() {
-    if (this.isActive && this.expected === null) this.isOver = true;
-    this.isActive = false;
-  }
-  learn(facts) {
-    const isOtherUser = contradicts(facts, this.current);
-    if (isOtherUser) this.replace();
-    Object.assign(this.current, facts);
-    return isOtherUser;
-  }
-  replace() {
-    this.current.isReplaced = true;
-    this.current = { lastAppName: this.current.lastAppName };
-  }
-  compare(login) {
-    const { current } = this;
-    if (login === current) return "same";
-    if (login === storedGuest) {
-      if (!current.isGreeted) return "undecided";
-      const isNamelessGuest = current.isGuest && !current.knownUser && !labelOf(current);
-      return isNamelessGuest ? "same" : "other";
-    }
-    if (login.isReplaced) return "other";
-    if (differ(login.appName, current.appName)) return "other";
-    const edgeNamedBoth = login.knownUser !== void 0 && current.knownUser !== void 0;
-    const bothAreGuests = !login.knownUser && !current.knownUser;
-    if (edgeNamedBoth && !bothAreGuests) return login.knownUser === current.knownUser ? "same" : "other";
-    if (isBlank(current)) return "undecided";
-    if (seemSame(login, current)) return "same";
-    if (login.knownUser && !current.isGreeted) return "undecided";
-    return "other";
-  }
-};
-var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
-function contradicts(facts, login) {
-  if (differ(login.knownUser, facts.knownUser) || differ(labelOf(login), facts.appName)) return true;
-  const edgeNamedBoth = login.knownUser && facts.knownUser;
-  return !edgeNamedBoth && differ(login.subject, facts.subject);
-}
-function seemSame(a, b) {
-  if (a.subject !== void 0 && b.subject !== void 0) return a.subject === b.subject;
-  if (labelOf(a) !== labelOf(b)) return false;
-  return labelOf(a) !== void 0 || a.fingerprint === b.fingerprint;
-}
-
-// src/login/identity-state.js
-var IdentityState = class {
-  constructor(owner) {
-    this.owner = owner;
-    this.logins = new Logins();
-    this.admission = new Admission();
-    this.authenticator = null;
-    this.fallbackCheck = null;
-    this.credentials = "";
-    this.attempt = { hasUsersToken: false };
-    this.hasFirstFrame = false;
-    this.edgeNamesUsers = false;
-    this.isClosed = false;
-  }
-  get current() {
-    return this.logins.current;
-  }
-  get expectedUser() {
-    return this.logins.expected;
-  }
-  get refusal() {
-    return this.admission.refusal;
-  }
-  get hasLostLogin() {
-    return this.admission.hasLostLogin;
-  }
-  get isFirstLogin() {
-    return this.current === this.logins.first;
-  }
-  get loginOfNewChannel() {
-    return this.logins.isOver ? {} : this.current;
-  }
-  get tokens() {
-    return this.authenticator;
-  }
-  get token() {
-    return this.authenticator?.token;
-  }
-  compare(login) {
-    return this.logins.compare(login);
-  }
-  mayJoin() {
-    return this.hasFirstFrame || (this.fallbackCheck?.allows(this.credentials) ?? true);
-  }
-  mayShow(login) {
-    if (this.logins.isOver) return false;
-    const verdict = this.compare(login);
-    if (verdict !== "undecided") return verdict === "same";
-    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
-    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(this.current)) !== void 0;
-    return onlyEdgeCanTell && !hasHints && Boolean(this.current.wasOffline);
-  }
-  isStillLoggedIn(login) {
-    if (this.logins.isOver || this.hasLostLogin || this.admission.wasRefused) return false;
-    return this.compare(login) === "same";
-  }
-  mustForget(login) {
-    return !isBlank(login) && this.compare(login) === "other";
-  }
-  mayShowDataOf(owner) {
-    if (owner === everybody) return true;
-    const { current, isOver } = this.logins;
-    const mayHaveLeft = isOver || this.admission.wasRefused;
-    return !mayHaveLeft && current.knownUser === owner && this.mayShowEarlyData(current);
-  }
-  mayShowEarlyData(login) {
-    const isAdmitted = this.owner.isOpen && this.hasFirstFrame;
-    const hasEndedUnknown = login.isFollowed && !isNamed(login) && !login.isGreeted;
-    return !this.isClosed && !this.hasOtherLogin(isAdmitted) && !hasEndedUnknown && !this.mustForget(login);
-  }
-  isCertainlyOther(login) {
-    return login.isReplaced || isNamed(login) || isNamed(this.current);
-  }
-  bestLoginFor(login) {
-    return this.current.isGreeted && this.compare(login) === "same" ? this.current : login;
-  }
-  mayTake({ user, known }) {
-    const { expected, connectName } = this.logins;
-    if (expected === null) return true;
-    if (known !== void 0) return known === expected;
-    return user === expected || connectName !== null && user === connectName;
-  }
-  hasOtherLogin(isAdmitted) {
-    if (this.hasLostLogin) return true;
-    return !isAdmitted && this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
-  }
-  needsDisconnectFor(name) {
-    const { current, expected, isActive } = this.logins;
-    return isActive && expected === null && name !== null && name !== labelOf(current);
-  }
-  handshakeParams() {
-    const { expected } = this.logins;
-    const user = expected !== null && { _skein_user: expected };
-    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.token?.moveParams() };
-  }
-};
-
-// src/login/identity.js
-var userEvent = "skein:user";
-function checkedUser(caller, user) {
-  if (typeof user === "string" || Number.isSafeInteger(user)) return String(user);
-  throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
-}
-var Identity = class extends IdentityState {
-  expect(user, { hasStore }) {
-    const { logins } = this;
-    if (logins.isActive || logins.isOver || logins.expected !== null || hasStore) {
-      throw new Error("SkeinClient: the Socket is in use already; with expectedUser, pass a new one");
-    }
-    logins.expected = user;
-    logins.learn({ appName: user, knownUser: user });
-    this.fallbackCheck = new FallbackUserCheck(user);
-  }
-  useTokens(getToken, options) {
-    this.authenticator = new Authenticator(this.owner, getToken, options, {
-      isLoggedIn: () => this.logins.isActive,
-      onToken: (token, mayBeOther) => {
-        this.learnFrom(token);
-        this.vouchWith(token);
-        if (mayBeOther && this.owner.isOpen) this.reconnectIfTokenDiffers();
-      },
-      onLoggedOut: () => this.loggedOutByBackend(options.report)
-    });
-    return this.authenticator;
-  }
-  useNames(getUser) {
-    this.logins.getUser = getUser;
-    this.askApp();
-  }
-  nameNextLogin(name) {
-    if (!this.logins.isActive) this.logins.connectName = name;
-  }
-  begin() {
-    if (!this.logins.isActive) this.authenticator?.forget();
-    this.logins.begin();
-    guarded(this.owner.report, () => this.askApp());
-    this.owner.identified();
-  }
-  author() {
-    this.askApp();
-    return this.current;
-  }
-  end() {
-    this.logins.end();
-    this.admission.reset();
-    this.attempt = { hasUsersToken: false };
-    this.authenticator?.forget();
-  }
-  close() {
-    this.isClosed = true;
-  }
-  prepare() {
-    this.askApp();
-    if (this.token) return this.token.prepare();
-    this.credentials = this.owner.wire.credentials();
-    this.learnFrom(this.credentials);
-    return true;
-  }
-  dialed() {
-    if (this.authenticator) this.credentials = this.authenticator.dialed();
-    this.hasFirstFrame = false;
-  }
-  tokenExpiredInHandshake() {
-    return this.authenticator?.expiredInHandshake() ?? false;
-  }
-  opened() {
-    this.authenticator?.opened();
-  }
-  receive({ topic, event, payload }) {
-    const { owner, fallbackCheck, credentials } = this;
-    const greeting = topic === "phoenix" && event === userEvent ? Object(payload) : null;
-    if (this.hasFirstFrame && !greeting) return;
-    if (fallbackCheck && !greeting) {
-      owner.drop({ reason: unconfirmedUser });
-      return this.admission.refuse(unconfirmedUser, owner.report);
-    }
-    if (!this.hasFirstFrame) this.authenticator?.admitted({ checkLogin: greeting?.check_login === true });
-    this.hasFirstFrame = true;
-    this.edgeNamesUsers = greeting !== null;
-    if (this.refusal !== null) owner.connector.announce();
-    this.admission.admit(credentials);
-    if (fallbackCheck) fallbackCheck.confirm(credentials);
-    else this.greeted(credentials, greeting);
-    owner.identified();
-  }
-  refused(reason) {
-    this.fallbackCheck?.refused(reason);
-    this.handleRefusal(reason);
-  }
-  channelUserNamed(user, earlier) {
-    const isNewLogin = earlier !== null && earlier !== user && !this.current.knownUser;
-    if (!isNewLogin) return this.reconnectIfTokenDiffers();
-    this.logins.replace();
-    this.reconnect();
-    this.owner.identified();
-  }
-  reconnectIfTokenDiffers() {
-    const token = this.token?.text;
-    if (!this.edgeNamesUsers || !token) return;
-    if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
-  }
-  pinToken() {
-    this.fallbackCheck?.learn(this.credentials);
-  }
-  hurry() {
-    this.authenticator?.hurry();
-  }
-  pageLeft() {
-    if (isNamed(this.current)) this.authenticator?.forget();
-    this.token?.recheckLoginLater();
-  }
-  sessionEnded() {
-    this.authenticator?.forget();
-  }
-  policyViolated() {
-    this.token?.renewBeforeNextUse();
-  }
-  edgeIsBusy() {
-    this.token?.keepForNextUse();
-  }
-  extraAttemptFailed() {
-    this.token?.keepForNextUse();
-  }
-  connectionLost() {
-    this.token?.recheckLoginLater();
-  }
-  connectionMoved() {
-    this.token?.moved();
-  }
-  attemptEnded() {
-    this.admission.refusal = null;
-    this.attempt = { hasUsersToken: false };
-  }
-  noteOffline() {
-    if (this.refusal !== null || this.current.wasOffline) return false;
-    this.logins.learn({ wasOffline: true });
-    return true;
-  }
-  greeted(credentials, greeting) {
-    const facts = { ...hintsOf(credentials), isGreeted: true };
-    if (greeting) {
-      const { user } = greeting;
-      facts.isGuest = !user;
-      if (user || !this.token) facts.knownUser = String(user);
-    }
-    this.logins.learn(facts);
-  }
-  askApp() {
-    const { logins } = this;
-    const name = logins.connectName ?? (logins.getUser && String(logins.getUser() ?? ""));
-    if (name === null || name === this.current.lastAppName || logins.expected !== null) return;
-    const isOtherUser = logins.learn({ appName: name, lastAppName: name });
-    if (isOtherUser) {
-      this.authenticator?.forget();
-      this.reconnect();
-    }
-    this.owner.identified();
-  }
-  learnFrom(credentials) {
-    const { logins, fallbackCheck, owner } = this;
-    const before = logins.current;
-    this.askApp();
-    if (logins.current !== before) return;
-    if (fallbackCheck) return fallbackCheck.learn(credentials);
-    const isNamedByEdge = this.edgeNamesUsers && logins.current.knownUser;
-    if (logins.isOver || isNamedByEdge) return;
-    const isOtherUser = logins.learn(hintsOf(credentials));
-    if (isOtherUser) this.reconnect();
-    owner.identified();
-  }
-  vouchWith(token) {
-    this.attempt.hasUsersToken = hintsOf(token).subject === this.logins.expected;
-    if (this.attempt.hasUsersToken) this.owner.notifyUserListeners();
-  }
-  reconnect() {
-    this.owner.drop({ reason: "user changed" });
-  }
-  handleRefusal(reason) {
-    const { admission, token } = this;
-    const mayBeOutdated = token && admission.admitted === this.credentials;
-    if (reason === anotherUser) {
-      admission.loseLogin();
-      this.authenticator?.forget();
-    } else {
-      admission.revoke();
-      token?.renewBeforeNextUse();
-    }
-    if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
-  }
-  loggedOutByBackend(report) {
-    const { admission, owner } = this;
-    if (owner.connector.state === "closed") return;
-    if (owner.connector.busy) owner.drop({ reason: loggedOut });
-    else if (admission.refusal !== loggedOut) owner.connector.announce();
-    admission.loseLogin();
-    admission.refuse(loggedOut, report);
-  }
-};
 
 // src/store/locks.js
 var locked = /* @__PURE__ */ new WeakSet();
@@ -4744,773 +5822,6 @@ function isStoredCursor(value) {
   return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
 }
 
-// src/connection/connector.js
-var Connector = class {
-  constructor(target) {
-    this.target = target;
-    this.state = "closed";
-    this.listeners = /* @__PURE__ */ new Set();
-    this.transitions = 0;
-    this.failures = 0;
-    this.retryAfter = new RetryAfter();
-    this.skippedPause = new SkippedPause();
-    this.timer = void 0;
-    this.unwatch = () => {
-    };
-  }
-  get busy() {
-    return this.state === "connecting" || this.state === "open";
-  }
-  enter(state) {
-    clearTimeout(this.timer);
-    this.transitions++;
-    if (state === this.state) return;
-    if (this.state === "closed") this.unwatch = watchDevice(this);
-    if (state === "closed") this.unwatch();
-    this.state = state;
-    this.announce();
-  }
-  announce() {
-    const { state } = this;
-    for (const listener of this.listeners) soon(() => this.listeners.has(listener) && listener(state));
-  }
-  after(milliseconds, action) {
-    clearTimeout(this.timer);
-    this.timer = setTimeout(action, milliseconds);
-  }
-  async start() {
-    if (this.state === "closed") await this.attempt();
-  }
-  stop() {
-    this.failures = 0;
-    this.skippedPause.end();
-    this.enter("closed");
-  }
-  async attempt() {
-    this.enter("connecting");
-    const { target, transitions } = this;
-    try {
-      const preparing = target.prepare();
-      const ready = preparing === true || await preparing;
-      if (transitions !== this.transitions) return;
-      if (ready) target.dial();
-      else this.fail();
-    } catch (error) {
-      this.fail();
-      target.report(withoutSecrets(error));
-    }
-  }
-  fail() {
-    this.skippedPause.end();
-    if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
-  }
-  wait(pause) {
-    this.enter("waiting");
-    this.after(this.retryAfter.extend(pause), () => {
-      this.wait(longestPause);
-      this.target.redial();
-    });
-  }
-  wake(networkChanged) {
-    if (networkChanged) this.failures = 0;
-    if (this.state === "waiting") this.wait(0);
-    if (this.busy) this.target.probe(networkChanged);
-  }
-  offline() {
-    this.target.offline?.();
-  }
-  suspend() {
-    if (this.state === "closed") return;
-    this.wait(longestPause);
-    this.target.suspend();
-  }
-};
-
-// src/connection/heartbeats.js
-var longReplay = 64 * 2 ** 10;
-var replayPause = 250;
-var maxRounds = 8;
-var Heartbeats = class {
-  constructor(owner) {
-    this.owner = owner;
-    this.sentRef = 0;
-    this.repliedRef = 0;
-    this.proofAfterRef = -1;
-    this.size = 0;
-    this.rounds = 0;
-    this.timer = void 0;
-    this.listeners = /* @__PURE__ */ new Set();
-  }
-  get awaitsProof() {
-    return this.repliedRef <= this.proofAfterRef;
-  }
-  opened() {
-    clearTimeout(this.timer);
-    this.repliedRef = this.sentRef;
-    this.proofAfterRef = -1;
-    this.size = this.rounds = 0;
-  }
-  send() {
-    const { wire } = this.owner;
-    const ref = wire.makeRef();
-    this.sentRef = Number(ref);
-    wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
-    return ref;
-  }
-  requireProof() {
-    this.proofAfterRef = this.sentRef;
-    this.announce();
-  }
-  receive({ topic, event, ref }, size) {
-    this.size += size;
-    const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
-    if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
-    const replayMayContinue = this.rounds > 0 && this.size >= longReplay;
-    this.size = 0;
-    if (replayMayContinue) {
-      this.rounds--;
-      this.timer = setTimeout(() => this.owner.isOpen && this.send(), replayPause);
-    } else {
-      this.rounds = 0;
-      this.repliedRef = Number(ref);
-      this.announce();
-    }
-  }
-  request(mark) {
-    if (!this.owner.isOpen || this.repliedRef > mark) return;
-    if (this.repliedRef < this.sentRef) return;
-    this.rounds = maxRounds;
-    this.send();
-  }
-  announce() {
-    for (const listener of [...this.listeners]) guarded(this.owner.report, listener);
-  }
-};
-
-// src/connection/read-timeout.js
-var ReadTimeout = class {
-  constructor(owner) {
-    this.owner = owner;
-    this.timeLimit = new TimeLimit();
-    this.openedAt = 0;
-    this.checkRef = null;
-  }
-  opened() {
-    this.openedAt = now();
-    this.checkRef = null;
-  }
-  cancelCheck() {
-    this.checkRef = null;
-  }
-  timedOut() {
-    const isWorthReporting = this.timeLimit.timedOut();
-    if (isWorthReporting) this.report();
-  }
-  broken() {
-    if (now() - this.openedAt < usualTimeLimit) return;
-    const isWorthReporting = this.timeLimit.failed();
-    if (isWorthReporting) this.report();
-  }
-  report() {
-    void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
-  }
-  receive({ ref }) {
-    if (this.timeLimit.failures > 0) soon(() => this.check(ref));
-  }
-  check(ref) {
-    const { owner } = this;
-    if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
-      this.checkRef = null;
-    } else if (this.checkRef === null) {
-      this.checkRef = owner.heartbeats.send();
-    } else if (this.checkRef === ref) {
-      this.timeLimit.succeeded();
-      if (owner.wire.polls) owner.heartbeats.send();
-    }
-  }
-};
-
-// src/connection/size-guard.js
-var suspicionLimit = 4;
-var minProxyLimit = 64 * 2 ** 10;
-var SizeGuard = class {
-  constructor(channels) {
-    this.channels = channels;
-    this.suspects = /* @__PURE__ */ new Set();
-    this.largest = { ref: "", size: 0 };
-  }
-  reset() {
-    this.largest = { ref: "", size: 0 };
-  }
-  written(ref, data) {
-    const size = typeof data === "string" ? data.length : data.byteLength;
-    if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
-  }
-  refused() {
-    this.blame(2);
-  }
-  perhapsRefused() {
-    if (this.largest.size > minProxyLimit) this.blame(1);
-  }
-  blame(weight) {
-    const { ref } = this.largest;
-    this.reset();
-    for (const { outbox } of this.channels) {
-      const message = outbox.find(ref);
-      if (!message) continue;
-      this.suspects.add(message);
-      message.suspicion += weight;
-      if (message.suspicion >= suspicionLimit) outbox.giveUp(message, "message too large");
-    }
-  }
-  admits(message) {
-    if (this.suspects.size === 0) return true;
-    const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
-    if (this.suspects.has(message)) return outboxes.every(({ round }) => round.size === 0);
-    return !outboxes.some(({ next }) => next && this.suspects.has(next));
-  }
-  passed(message) {
-    if (this.suspects.size === 0) return;
-    const wasSuspect = message && this.suspects.delete(message);
-    if (wasSuspect) message.suspicion = 0;
-    for (const { outbox } of this.channels) outbox.flushSoon();
-  }
-};
-
-// src/connection/connection.js
-var closeNormal = 1e3;
-var closeSessionGone = 3410;
-var closeKicked = 1001;
-var closePolicy = 1008;
-var closeTooLarge = 1009;
-var closeRestart = 1012;
-var closeForbidden = 4403;
-var closeRefused = 4429;
-var brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone];
-var moveEvent = "skein:move";
-var Connection = class {
-  constructor(wire) {
-    this.wire = wire;
-    this.connector = new Connector(this);
-    this.channels = /* @__PURE__ */ new Set();
-    this.identity = new Identity(this);
-    this.connector.listeners.add((state) => state === "waiting" && this.noteOffline());
-    this.sizes = new SizeGuard(this.channels);
-    this.userListeners = /* @__PURE__ */ new Set();
-    this.opens = 0;
-    this.isMoveAnnounced = false;
-    this.report = reporter(void 0);
-    this.onOpen = () => {
-    };
-    this.whileHidden = false;
-    this.handshakeLimit = new TimeLimit(longestRequest);
-    this.readTimeout = new ReadTimeout(this);
-    this.heartbeats = new Heartbeats(this);
-    this.heartbeatDue = Infinity;
-    this.replyDue = Infinity;
-  }
-  get isOpen() {
-    return this.connector.state === "open";
-  }
-  get hasSlept() {
-    return now() > this.heartbeatDue + usualTimeLimit;
-  }
-  connect() {
-    this.identity.begin();
-    return this.connector.start();
-  }
-  disconnect(closing) {
-    this.connector.stop();
-    this.identity.end();
-    this.wire.hangUp(closing);
-    this.notifyUserListeners();
-  }
-  prepare() {
-    this.replyDue = Infinity;
-    return this.identity.prepare();
-  }
-  dial() {
-    this.expectOpen();
-    this.wire.dial();
-  }
-  redial() {
-    guarded(this.report, () => this.wire.redial());
-  }
-  pauseAfter(failures) {
-    const pause = guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures));
-    return pause ?? backoff.reconnectAfterMs(failures);
-  }
-  expectOpen() {
-    this.identity.dialed();
-    this.connector.enter("connecting");
-    this.replyDue = Infinity;
-    this.expectReply(Math.max(this.handshakeLimit.limit(), this.wire.timing.timeout));
-  }
-  expectReply(limit) {
-    this.replyDue = Math.min(this.replyDue, now() + limit);
-    const left = Math.max(this.replyDue - now(), 0);
-    const interval = this.wire.timing.heartbeatIntervalMs;
-    if (this.isOpen && left > interval) {
-      return this.connector.after(interval, () => this.checkConnection(left - interval));
-    }
-    this.connector.after(left, () => {
-      if (this.isOpen) this.readTimeout.timedOut();
-      else this.handshakeLimit.timedOut();
-      this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
-    });
-  }
-  opened(announce) {
-    if (this.identity.tokenExpiredInHandshake()) return this.drop({ reason: "token expired" });
-    this.connector.enter("open");
-    this.isMoveAnnounced = false;
-    this.handshakeLimit.succeeded();
-    this.readTimeout.opened();
-    this.heartbeats.opened();
-    this.planHeartbeat();
-    this.sizes.reset();
-    this.identity.opened();
-    this.opens++;
-    this.onOpen();
-    announce?.();
-    for (const channel of this.channels) channel.opened();
-  }
-  receive(frame, data) {
-    if (!this.isOpen) return true;
-    this.identity.receive(frame);
-    if (!this.isOpen) return false;
-    this.connector.failures = 0;
-    this.connector.retryAfter.release();
-    if (this.replyDue < Infinity) this.planHeartbeat();
-    this.readTimeout.receive(frame);
-    this.heartbeats.receive(frame, typeof data === "string" ? data.length : data.byteLength);
-    if (frame.topic === "phoenix" && frame.event === moveEvent) this.moveAnnounced(frame.payload);
-    return this.isOpen;
-  }
-  moveAnnounced(payload) {
-    this.isMoveAnnounced = true;
-    if (!this.wire.polls) this.drop({ code: closeRestart, reason: String(Object(payload).reason ?? "") });
-  }
-  planHeartbeat() {
-    const { heartbeatIntervalMs } = this.wire.timing;
-    this.replyDue = Infinity;
-    this.heartbeatDue = this.wire.polls ? Infinity : now() + heartbeatIntervalMs;
-    this.connector.after(heartbeatIntervalMs, () => {
-      if (!this.wire.polls) this.checkConnection(this.readTimeout.timeLimit.limit(heartbeatIntervalMs));
-    });
-  }
-  checkConnection(limit) {
-    this.expectReply(limit);
-    this.readTimeout.cancelCheck();
-    this.heartbeats.send();
-  }
-  offline() {
-    this.heartbeats.requireProof();
-  }
-  probe() {
-    if (this.isOpen && this.hasSlept) this.heartbeats.requireProof();
-    this.identity.hurry();
-    if (this.isOpen) this.checkConnection(usualTimeLimit);
-    else this.expectReply(usualTimeLimit);
-  }
-  probeIfSlept() {
-    if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
-  }
-  suspend() {
-    this.identity.pageLeft();
-    this.wire.hangUp();
-  }
-  drop(closing) {
-    this.closed(closing);
-    this.wire.hangUp(closing);
-  }
-  closed({ code, reason = "" }) {
-    const refusal = Object(jsonIn(reason));
-    if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
-    if (code === closePolicy) this.identity.policyViolated();
-    if (code === closeTooLarge) this.sizes.refused();
-    if (code === closeRefused) this.refused(refusal);
-    if (this.isOpen) {
-      if (brokenCodes.includes(Number(code))) this.readTimeout.broken();
-      const isPlanned = code === closeRefused || code === closeRestart && !this.hasSlept;
-      if (isPlanned) this.identity.connectionMoved();
-      else this.identity.connectionLost();
-    }
-    if (this.connector.busy) {
-      this.identity.attemptEnded();
-      this.planNextAttempt();
-    }
-    if (code === closeForbidden) this.identity.refused(String(refusal.reason ?? "rejected"));
-  }
-  planNextAttempt() {
-    const { connector, identity, isOpen } = this;
-    const restOfPause = connector.skippedPause.end();
-    if (isOpen && this.isMoveAnnounced) {
-      const pause = this.pauseAfter(++connector.failures);
-      connector.wait(isUsualPause(pause) ? connector.skippedPause.skip(pause) : pause);
-    } else if (!isOpen && restOfPause > 0) {
-      identity.extraAttemptFailed();
-      connector.wait(restOfPause);
-    } else {
-      connector.fail();
-    }
-  }
-  refused(refusal) {
-    this.connector.retryAfter.refused(refusal);
-    this.identity.edgeIsBusy();
-  }
-  noteOffline() {
-    if (!this.identity.noteOffline()) return;
-    for (const { outbox } of this.channels) outbox.announce();
-  }
-  async pushToken() {
-    const results = await Promise.all(Array.from(this.channels, ({ renewal }) => renewal.useNewToken()));
-    return results.every(Boolean);
-  }
-  identified() {
-    for (const channel of this.channels) channel.identified();
-    this.notifyUserListeners();
-  }
-  notifyUserListeners() {
-    for (const listener of [...this.userListeners]) guarded(this.report, listener);
-  }
-};
-
-// src/channel/token-renewal.js
-var tokenExpired = "token expired";
-var unauthorized = "unauthorized";
-var tokenReasons = [
-  tokenExpired,
-  "token invalid",
-  "token required",
-  "not allowed by token",
-  "not allowed for this user",
-  unauthorized,
-  "login required",
-  anotherUser
-];
-var TokenRenewal = class {
-  constructor(owner) {
-    this.owner = owner;
-    this.inherits = false;
-    this.buffered = false;
-    this.pace = new TokenPace();
-    this.pushes = /* @__PURE__ */ new Map();
-    this.waiting = false;
-    this.freshToken = "not needed";
-    this.timer = void 0;
-  }
-  get tokens() {
-    const { connection, wire } = this.owner;
-    const { tokens } = connection.identity;
-    const params = tokens && guarded(connection.report, () => wire.params());
-    return params?.token || params?.access_token ? null : tokens;
-  }
-  params() {
-    const { tokens } = this;
-    this.buffered = !this.owner.connection.isOpen;
-    if (!tokens || this.inherits || this.buffered) return {};
-    const text = tokens.joinToken();
-    return text === "" ? {} : { token: text };
-  }
-  holdJoin() {
-    if (this.freshToken === "not needed" && this.tokens) this.freshToken = "needed";
-  }
-  async releaseJoin() {
-    const { owner } = this;
-    if (this.freshToken !== "needed" || !owner.connection.isOpen) return;
-    this.freshToken = "requested";
-    const isRenewed = await owner.connection.identity.tokens?.renew();
-    this.freshToken = isRenewed ? "not needed" : "needed";
-    if (owner.ended) return;
-    if (isRenewed) owner.joinNow();
-    else owner.pause();
-    owner.onChange();
-  }
-  opened() {
-    if (!this.buffered) return;
-    const params = this.params();
-    if ("token" in params) this.owner.abandon("token missing");
-  }
-  joined() {
-    if (!this.inherits) this.pace = new TokenPace();
-  }
-  expired() {
-    void this.renewNow(tokenExpired);
-  }
-  joinRejected(reason) {
-    const tokenMayHelp = tokenReasons.includes(String(reason)) || String(reason).startsWith("private channel:");
-    if (!tokenMayHelp) return;
-    this.inherits = reason === "token invalid";
-    this.renewUnlessPaused(reason);
-  }
-  channelFailed(reason) {
-    this.cancel();
-    if (reason === tokenExpired) this.renewUnlessPaused(reason);
-  }
-  replied({ status, response }, ref) {
-    const reason = status === "error" && response?.reason;
-    const endTokenPush = this.pushes.get(ref);
-    endTokenPush?.(status === "ok");
-    if (endTokenPush && status === "ok") clearTimeout(this.timer);
-    const mustRepeatPush = endTokenPush && isTemporary(reason);
-    if (reason === tokenExpired || reason === unauthorized || mustRepeatPush) this.renewAfterPause(reason);
-  }
-  renewUnlessPaused(reason) {
-    if (this.waiting) return;
-    const isDue = this.pace.take();
-    if (isDue) void this.renewNow(reason);
-  }
-  renewAfterPause(reason) {
-    if (!this.tokens || this.waiting || !this.owner.isJoined) return;
-    const wait = this.pace.notBefore - now();
-    clearTimeout(this.timer);
-    if (wait > 0) this.timer = setTimeout(() => this.renewAfterPause(reason), wait);
-    else this.renewUnlessPaused(reason);
-  }
-  cancel() {
-    clearTimeout(this.timer);
-    for (const end of this.pushes.values()) end(true);
-  }
-  async renewNow(reason) {
-    const { tokens } = this;
-    if (!tokens || this.waiting) return;
-    this.waiting = true;
-    const obtained = await tokens.obtain(reason === tokenExpired).finally(() => this.waiting = false);
-    if (obtained) await this.push();
-  }
-  async useNewToken() {
-    if (this.tokens) this.owner.joinNow();
-    return this.push();
-  }
-  async push() {
-    const { owner, pushes } = this;
-    const { wire } = owner.connection;
-    const token = this.tokens?.currentToken;
-    if (!token || !owner.isJoined) return true;
-    const ref = wire.makeRef();
-    const isReplaced = await new Promise((resolve) => {
-      const timer = setTimeout(resolve, wire.timing.timeout, false);
-      pushes.set(ref, (result) => {
-        clearTimeout(timer);
-        resolve(result);
-      });
-      owner.write("skein:token", { token }, ref);
-    });
-    pushes.delete(ref);
-    return isReplaced;
-  }
-};
-
-// src/channel/channel.js
-var isMessage = (frame) => positionOf(frame) !== void 0 || !/^(phx|chan_reply)_/.test(frame.event);
-var namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
-var ChannelState = class {
-  constructor(connection, wire) {
-    this.connection = connection;
-    this.wire = wire;
-    this.login = connection.identity.loginOfNewChannel;
-    this.user = null;
-    this.outbox = new Outbox(this);
-    this.renewal = new TokenRenewal(this);
-    this.readers = /* @__PURE__ */ new Set();
-    this.cursor = null;
-    this.store = null;
-    this.presence = null;
-    this.onChange = () => {
-    };
-    this.reporterOf = () => connection.report;
-    this.wanted = false;
-    this.deferred = false;
-    this.isReturning = false;
-    this.owesAttempt = false;
-    this.wasRefused = false;
-    this.failures = 0;
-    this.timeLimit = new TimeLimit();
-    this.retryAfter = new RetryAfter();
-    this.timer = void 0;
-    this.response = null;
-    this.replayMark = -1;
-    this.error = null;
-    if (!this.ended) connection.channels.add(this);
-  }
-  get ended() {
-    return this.wire.status === "closed";
-  }
-  get isJoined() {
-    return this.wire.status === "joined" && this.connection.isOpen;
-  }
-  get isBehind() {
-    return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
-  }
-  get isReplaying() {
-    return this.connection.heartbeats.repliedRef <= this.replayMark;
-  }
-  get isPausing() {
-    return this.wire.status === "waiting" && this.failures > 0 && this.renewal.freshToken !== "requested";
-  }
-  write(event, payload, ref = this.connection.wire.makeRef()) {
-    this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
-  }
-  after(milliseconds, action) {
-    clearTimeout(this.timer);
-    this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : void 0;
-  }
-  join() {
-    guarded(this.connection.report, () => this.wire.join());
-    this.onChange();
-  }
-  joinNow() {
-    if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
-  }
-  askToReturn() {
-    const edgeIsBusy = this.error?.retry_after_ms !== void 0;
-    if (!this.isReturning || edgeIsBusy) return;
-    this.owesAttempt = this.wire.status === "joining" || this.renewal.freshToken === "requested";
-    if (this.owesAttempt) return;
-    this.renewal.holdJoin();
-    this.joinNow();
-  }
-  beginJoin() {
-    const { connection, store } = this;
-    clearTimeout(this.timer);
-    this.wanted = true;
-    this.outbox.interrupt();
-    connection.identity.pinToken();
-    const mayJoin = connection.identity.mayJoin();
-    this.deferred = !mayJoin || store !== null && !store.restoreCursor();
-    if (this.deferred) return false;
-    void this.renewal.releaseJoin();
-    return this.renewal.freshToken === "not needed";
-  }
-  joinParams() {
-    return { ...this.renewal.params(), ...this.cursor?.params() };
-  }
-  joined(reply) {
-    const { cursor } = this;
-    clearTimeout(this.timer);
-    this.login = this.connection.identity.current;
-    this.failures = 0;
-    this.response = reply;
-    this.error = null;
-    this.isReturning = this.owesAttempt = false;
-    this.retryAfter.release();
-    this.timeLimit.succeeded();
-    this.renewal.joined();
-    this.presence?.expectState();
-    const continued = cursor?.joined(reply?._skein ?? {}) ?? null;
-    this.replayMark = continued === null ? -1 : this.connection.heartbeats.sentRef;
-    const delay = refetchDelay(reply?._skein);
-    for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null, delay);
-    this.outbox.joined();
-  }
-  joinTimedOut() {
-    const { connection, timeLimit, wire } = this;
-    if (!connection.isOpen) return;
-    const isWorthReporting = timeLimit.timedOut();
-    if (isWorthReporting) connection.report(stalledError(`joins of "${wire.topic}" time out`));
-  }
-  pause() {
-    const pause = this.connection.wire.timing.rejoinAfterMs(++this.failures);
-    this.after(this.retryAfter.extend(pause), () => this.joinNow());
-  }
-  abandon(reason) {
-    const { status } = this.wire;
-    if (this.connection.isOpen) this.outbox.interrupt();
-    if (status === "joined" || status === "joining") this.wire.abandon(reason);
-  }
-  receive(frame) {
-    const { event, payload, ref } = frame;
-    if (namesUser(frame)) {
-      this.userNamed(String(Object(payload).user));
-      return false;
-    }
-    const isInOrder = this.cursor?.receive(frame) ?? true;
-    if (!isInOrder) return false;
-    if (event === "phx_reply") this.replied(Object(payload), ref);
-    if (event === "phx_error") this.failed(Object(payload).reason);
-    if (event === "skein:token_expired") this.renewal.expired();
-    if (!isMessage(frame)) return true;
-    this.presence?.receive(event, payload);
-    for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
-    return true;
-  }
-  userNamed(user) {
-    const earlier = this.user;
-    this.user = user;
-    this.connection.identity.channelUserNamed(user, earlier);
-  }
-  replied(reply, ref) {
-    if (ref !== this.wire.joinRef) {
-      this.renewal.replied(reply, ref);
-      this.outbox.replied(reply, ref);
-    } else if (reply.status !== "ok") {
-      this.joinRejected(reply.response ?? {});
-    }
-    const reason = reply.status === "error" && reply.response?.reason;
-    if (reason === anotherUser || reason === "token of another user") {
-      this.connection.identity.reconnectIfTokenDiffers();
-    }
-  }
-  joinRejected(response) {
-    const { inherits } = this.renewal;
-    this.error = response;
-    this.retryAfter.refused(response);
-    this.renewal.joinRejected(response.reason);
-    const triesWithoutToken = this.renewal.inherits && !inherits;
-    this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === void 0;
-  }
-  failed(reason) {
-    const { connector, isOpen } = this.connection;
-    this.error = null;
-    if (isOpen) this.outbox.interrupt(typeof reason === "string" ? reason : "channel failed");
-    else this.outbox.interrupt(connector.state === "closed" ? void 0 : "connection lost");
-    this.renewal.channelFailed(reason);
-  }
-  opened() {
-    this.failures = 0;
-    this.renewal.opened();
-    this.joinNow();
-  }
-  restored() {
-    this.identified();
-    this.onChange();
-  }
-  identified() {
-    if (this.connection.identity.mustForget(this.login)) this.forgetUser();
-    this.outbox.identified();
-    this.store?.identified();
-    for (const reader of this.readers) {
-      if (reader.waiting.length > 0) reader.proceed();
-    }
-    if (this.deferred) this.joinNow();
-  }
-  forgetUser() {
-    const { identity } = this.connection;
-    const certain = identity.isCertainlyOther(this.login);
-    this.cursor?.forget({ position: certain });
-    this.login = identity.current;
-    this.user = this.response = null;
-    this.presence?.clear();
-    for (const reader of this.readers) {
-      if (certain) reader.forget();
-      else reader.loadAtNextJoin();
-    }
-    if (this.cursor) this.abandon("user changed");
-    this.onChange();
-  }
-  closed(payload) {
-    const wasOpen = this.connection.channels.delete(this);
-    if (!wasOpen) return;
-    clearTimeout(this.timer);
-    this.error = { ...typeof payload === "object" ? payload : null };
-    this.renewal.cancel();
-    this.presence?.clear();
-    for (const reader of this.readers) reader.finish();
-    this.outbox.clear("channel closed");
-    this.store?.channelClosed();
-  }
-};
-
 // src/transport/phoenix-hooks.js
 var socketParts = [
   "channels",
@@ -5678,183 +5989,6 @@ var PhoenixChannel = class {
   }
   leave() {
     this.channel.leave();
-  }
-};
-
-// src/transport/frame.js
-var binaryFields = [["join_ref", "topic", "event"], ["join_ref", "ref", "topic", "status"], ["topic", "event"]];
-function encodeFrame({ join_ref, ref, topic, event, payload }) {
-  if (!(payload instanceof ArrayBuffer)) return JSON.stringify([join_ref, ref, topic, event, payload]);
-  const fields = [join_ref, ref, topic, event].map((field) => Array.from(bytesOf(field ?? "")));
-  if (fields.some(({ length }) => length > 255)) {
-    throw new TypeError(`send "${event}": the topic of a binary message must have at most 255 bytes`);
-  }
-  const header = [0, ...fields.map(({ length }) => length), ...fields.flat()];
-  const bytes = new Uint8Array(header.length + payload.byteLength);
-  bytes.set(header);
-  bytes.set(new Uint8Array(payload), header.length);
-  return bytes.buffer;
-}
-function decodeFrame(data) {
-  if (typeof data === "string") {
-    const [join_ref2, ref2, topic2, event2, payload] = JSON.parse(data);
-    return { join_ref: join_ref2, ref: ref2, topic: topic2, event: event2, payload };
-  }
-  const bytes = new Uint8Array(data);
-  const names = binaryFields[bytes[0]];
-  const fields = {};
-  let start = 1 + names.length;
-  for (const [i, name] of names.entries()) {
-    const end = start + bytes[1 + i];
-    fields[name] = textOf(bytes.subarray(start, end));
-    start = end;
-  }
-  const { join_ref = null, ref = null, topic, event = "phx_reply", status } = fields;
-  const body = data.slice(start);
-  return { join_ref, ref, topic, event, payload: status === void 0 ? body : { status, response: body } };
-}
-
-// src/transport/websocket.js
-function closeQuietly(conn, code, reason) {
-  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {
-  };
-  conn.close(code, reason);
-}
-var WebSocketWire = class {
-  constructor(url, { params, transport, heartbeatIntervalMs = 3e4 }) {
-    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) {
-      const rule = "the URL must be that of a mount, such as wss://example.com/socket or /socket";
-      throw new TypeError(`SkeinClient: ${rule}; put a query into params`);
-    }
-    if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
-    this.url = url;
-    this.params = () => currentParams(params);
-    this.protocols = /** @type {() => string[] | undefined} */
-    (() => void 0);
-    this.transport = transport;
-    this.timing = { ...backoff, timeout: usualTimeLimit, heartbeatIntervalMs };
-    this.polls = false;
-    this.conn = /** @type {Transport | null} */
-    null;
-    this.refs = 0;
-    this.channels = /** @type {Map<string, WebSocketChannel>} */
-    /* @__PURE__ */ new Map();
-    this.connection = new Connection(this);
-  }
-  credentials() {
-    return credentialsIn(this.params());
-  }
-  useToken(current, param) {
-    const { params } = this;
-    if (param) this.params = () => ({ ...params(), [param]: current() });
-    else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
-  }
-  dial() {
-    const { connection, url, transport = globalThis.WebSocket } = this;
-    if (!transport) {
-      const advice = 'pass the class of the package "ws" as the option transport';
-      throw new TypeError(`SkeinClient: this platform has no WebSocket; ${advice}`);
-    }
-    const absolute = url.startsWith("/") ? new URL(url, location.href).href : url;
-    const mount = absolute.replace(/^http/, "ws").replace(/\/$/, "");
-    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.identity.handshakeParams() }).join("&");
-    const conn = (
-      new transport(`${mount}/websocket?${query}`, this.protocols())
-    );
-    this.conn = conn;
-    conn.binaryType = "arraybuffer";
-    conn.onopen = () => connection.opened();
-    conn.onclose = (event) => connection.drop(event);
-    conn.onerror = () => connection.isOpen || connection.drop({});
-    conn.onmessage = ({ data }) => {
-      const frame = guarded(connection.report, () => decodeFrame(data));
-      if (frame && connection.receive(frame, data)) this.channels.get(frame.topic)?.receive(frame);
-    };
-  }
-  redial() {
-    void this.connection.connector.attempt();
-  }
-  hangUp() {
-    if (this.conn) closeQuietly(this.conn, closeNormal, "");
-    this.conn = null;
-    for (const { state } of this.channels.values()) state.abandon("connection lost");
-  }
-  makeRef() {
-    return String(++this.refs);
-  }
-  write(frame) {
-    if (!this.connection.isOpen) return;
-    const data = encodeFrame(frame);
-    this.connection.sizes.written(frame.ref, data);
-    this.conn?.send(data);
-  }
-  channel(topic, params) {
-    const channel = new WebSocketChannel(this, topic, params);
-    this.channels.set(topic, channel);
-    return channel.state;
-  }
-};
-function queryOf(params, parent) {
-  return Object.entries(params).flatMap(([key, value]) => {
-    const name = parent ? `${parent}[${key}]` : key;
-    if (value === void 0 || value === null) return [];
-    if (typeof value === "object") return queryOf(value, name);
-    return `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
-  });
-}
-var WebSocketChannel = class {
-  constructor(socket, topic, params) {
-    this.socket = socket;
-    this.topic = topic;
-    this.params = params;
-    this.status = /** @type {import("../../index.js").ChannelStatus} */
-    "waiting";
-    this.joinRef = /** @type {string | null} */
-    null;
-    this.state = new ChannelState(socket.connection, this);
-  }
-  join() {
-    const { socket, state } = this;
-    if (!state.beginJoin() || !socket.connection.isOpen) return;
-    this.status = "joining";
-    this.joinRef = socket.makeRef();
-    state.after(state.timeLimit.limit(), () => {
-      state.write("phx_leave", {});
-      this.abandon("timeout");
-      state.joinTimedOut();
-    });
-    state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
-  }
-  receive(frame) {
-    const { state } = this;
-    const { event, payload, ref, join_ref } = frame;
-    if (join_ref && join_ref !== this.joinRef) return;
-    const reply = event === "phx_reply" && ref === this.joinRef && this.status === "joining" ? Object(payload) : null;
-    if (event === "phx_close") return this.close(payload);
-    if (this.status !== "joined" && !reply && event !== "phx_error" && !namesUser(frame)) return;
-    state.receive(frame);
-    if (reply?.status === "ok") {
-      this.status = "joined";
-      state.joined(reply.response);
-    } else if ((reply || event === "phx_error") && !state.ended) {
-      this.status = "waiting";
-      state.pause();
-    }
-    state.onChange();
-  }
-  abandon(reason) {
-    if (this.status === "joining") this.joinRef = null;
-    this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
-  }
-  leave() {
-    if (this.joinRef) this.state.write("phx_leave", {});
-    this.close(null);
-  }
-  close(payload) {
-    this.status = "closed";
-    this.socket.channels.delete(this.topic);
-    this.state.closed(payload);
-    this.state.onChange();
   }
 };
 
@@ -6163,26 +6297,14 @@ function whenClosed(conn, callback) {
 }
 
 // src/client.js
-var SkeinClient = class {
+var SkeinClient = class extends ChannelClient {
   constructor(url, options = {}) {
-    const client = new Client(url, options);
-    const { connection } = client;
-    const { connector, identity } = connection;
-    Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
-    Object.defineProperty(this, "refusal", { enumerable: true, get: () => identity.refusal });
-    this.onState = (listener) => {
-      return subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
-    };
-    this.connect = client.connect.bind(client);
-    this.disconnect = () => connection.disconnect();
-    this.networkAvailable = () => connector.wake(true);
-    this.refreshToken = async () => connector.state !== "closed" && Boolean(await identity.tokens?.refresh());
-    this.join = client.join.bind(client);
+    const client = new FullClient(url, options);
+    super(url, options, client);
     this.list = client.list.bind(client);
     this.query = client.query.bind(client);
-    this.close = client.close.bind(client);
     const viewer = {
-      mayShowDataOf: (owner) => identity.mayShowDataOf(owner),
+      mayShowDataOf: (owner) => client.connection.identity.mayShowDataOf(owner),
       watch: (listener) => client.onUserNews(listener)
     };
     Object.defineProperty(this, "viewer", { value: Object.freeze(viewer) });
@@ -6191,28 +6313,17 @@ var SkeinClient = class {
     return initialItems(topic, options);
   }
 };
-var Client = class {
+var FullClient = class extends Client {
   constructor(url, options) {
-    const { expectedUser, getToken, onError, param, prefix = "skein", store, transport } = options;
-    warnOfUnknown("SkeinClient", options);
-    checkFunctions("SkeinClient", { onError, transport });
+    const { prefix = "skein", store } = options;
     if (store) checkStore("SkeinClient", store);
-    this.connection = wireFor(url, options).connection;
+    super("SkeinClient", options, () => wireFor(url, options));
     this.store = store;
     this.prefix = prefix;
-    this.topics = /** @type {Map<string, SharedTopic>} */
-    /* @__PURE__ */ new Map();
-    this.closed = false;
-    if (onError) this.connection.report = reporter(onError);
-    if (getToken !== void 0 && getToken !== null) {
-      this.connection.identity.useTokens(getToken, { caller: "SkeinClient", param, report: this.connection.report });
-    }
-    if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
+    if (store && this.expectedUser !== null) this.sendStoredOnOpen(store, this.expectedUser);
   }
-  expect(user) {
-    const { connection, prefix, store } = this;
-    connection.identity.expect(user, { hasStore: [...connection.channels].some((channel) => channel.store) });
-    if (!store) return;
+  sendStoredOnOpen(store, user) {
+    const { connection, prefix } = this;
     const keyScan = keyScanOf(connection, store, connection.report);
     const own = prefixOfUser(prefix, user);
     connection.onOpen = async () => {
@@ -6235,48 +6346,10 @@ var Client = class {
       if (!this.closed && !this.topics.has(name)) this.join(name, { params }).leave();
     }
   }
-  connect(user = null) {
-    const { identity } = this.connection;
-    if (this.closed) throw new Error("connect: the client is closed; create a new one");
-    if (user !== null && typeof user !== "string" && typeof user !== "number") {
-      throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
-    }
-    const name = user === null ? null : String(user);
-    if (identity.needsDisconnectFor(name)) this.connection.disconnect();
-    identity.nameNextLogin(name);
-    this.connection.whileHidden = true;
-    void this.connection.connect();
-  }
-  join(name, options, hook) {
-    return handleOf(this.addScreen(name, options, hook));
-  }
-  addScreen(name, options = {}, hook) {
-    const { onLoad, onGap, onRestore, onError, params } = options;
-    warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
-    if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
-    if (typeof name !== "string" || name === "") {
-      throw new TypeError('join: the topic must be a string such as "room:1"');
-    }
-    checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
-    checkJSON([name, params], `join "${name}": the topic or a parameter`);
-    const topic = this.topics.get(name) ?? this.open(name);
-    const report = reporter((error) => (options.onError ?? this.connection.report)(error));
-    this.addStore(topic, hook?.store ?? this.store, hook?.store ? report : this.connection.report);
-    const screen = new Screen(topic, options, report, hook);
-    screen.reopen = () => this.reopen(name, screen);
-    topic.add(screen);
-    if (this.closed) void topic.close();
-    return screen;
-  }
-  addStore({ channel }, store, report) {
+  addStore({ channel }, ofHook, reportToHook) {
+    const store = ofHook ?? this.store;
+    const report = ofHook && reportToHook ? reportToHook : this.connection.report;
     if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report });
-  }
-  reopen(name, screen) {
-    if (this.closed || !screen.channel.ended) return;
-    const existing = this.topics.get(name);
-    const topic = existing && !existing.channel.ended ? existing : this.open(name);
-    this.addStore(topic, this.store, this.connection.report);
-    topic.takeOver(screen);
   }
   watchUser(login, forget) {
     const { identity } = this.connection;
@@ -6329,22 +6402,6 @@ var Client = class {
     });
     return handleOfQuery(query);
   }
-  open(name) {
-    const { topics } = this;
-    const topic = new SharedTopic(this.connection.wire, name, () => topics.get(name) === topic && topics.delete(name));
-    topics.set(name, topic);
-    return topic;
-  }
-  close() {
-    const { connection } = this;
-    this.closed = true;
-    connection.identity.close();
-    const closings = [...this.topics.values()].map((topic) => topic.close());
-    connection.disconnect();
-    const saved = this.confirmWrites(closings);
-    saved.catch(connection.report);
-    return saved;
-  }
   async confirmWrites(closings) {
     const { prefix, store } = this;
     await Promise.resolve();
@@ -6357,7 +6414,7 @@ var Client = class {
   }
 };
 function wireFor(url, options) {
-  if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
+  if (!isSocket(url)) return new WebSocketWire("SkeinClient", String(url), options);
   if (options.transport || options.heartbeatIntervalMs) {
     throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");
   }
@@ -6844,6 +6901,7 @@ function identify(socket, getUser) {
   adoptSocket(socket).connection.identity.useNames(getUser);
 }
 export {
+  ChannelClient,
   SendError,
   SkeinClient,
   authenticate,

@@ -28,9 +28,11 @@ function ownerOf(caller, { initialData, renderedFor }) {
 }
 
 // src/react/arguments.js
-import { SkeinClient } from "./index.js";
+import { ChannelClient, SkeinClient } from "./index.js";
 var clients = /* @__PURE__ */ new WeakMap();
 function clientOf(source) {
+  const lacksHooks = source instanceof ChannelClient && !("list" in source);
+  if (lacksHooks) throw new TypeError("the hooks need a SkeinClient, not a ChannelClient");
   if ("join" in source) return source;
   const client = clients.get(source) ?? new SkeinClient(source);
   clients.set(source, client);

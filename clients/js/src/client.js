@@ -1,13 +1,12 @@
-import { callListener, checkFunctions, usualTimeLimit, reporter, within } from "./base/callback.js";
+import { usualTimeLimit, within } from "./base/callback.js";
 import { currentParams, warnOfSimilarEvent, warnOfUnknown } from "./base/options.js";
 import { checkJSON } from "./channel/message.js";
-import { Screen, handleOf, subscribe } from "./channel/screen.js";
-import { SharedTopic } from "./channel/topic.js";
+import { subscribe } from "./channel/screen.js";
+import { ChannelClient, Client, isSocket } from "./channel-client.js";
 import { checkStartOptions } from "./live/initial-data.js";
 import { LiveList, checkListOptions, handleOfList, initialItems } from "./live/list.js";
 import { checkLoadOptions } from "./live/load.js";
 import { LiveQuery, checkedTopics, handleOfQuery } from "./live/query.js";
-import { checkedUser } from "./login/identity.js";
 import { Item, checkStore, writesOf } from "./store/item.js";
 import { keyScanOf } from "./store/key-scan.js";
 import { oldTopics } from "./store/old-pages.js";
@@ -21,39 +20,23 @@ import { WebSocketWire } from "./transport/websocket.js";
 /** @import { Hook } from "./channel/screen.js" */
 /** @typedef {api.RenderedData<unknown>} Rendered */
 
-/**
- * SkeinClient has only closures, so a Proxy around it, as in reactive() of Vue, reaches no state. index.d.ts describes
- * it.
- */
-export class SkeinClient {
+/** SkeinClient adds lists, queries, stores and the sockets of phoenix.js. index.d.ts describes it. */
+export class SkeinClient extends ChannelClient {
   /**
    * @param {string | Socket} url
    * @param {api.ClientOptions} options
    */
   constructor(url, options = {}) {
-    const client = new Client(url, options);
-    const { connection } = client;
-    const { connector, identity } = connection;
-    Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
-    Object.defineProperty(this, "refusal", { enumerable: true, get: () => identity.refusal });
-    /** @type {api.SkeinClient["onState"]} */
-    this.onState = (listener) => {
-      return subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
-    };
-    this.connect = client.connect.bind(client);
-    this.disconnect = () => connection.disconnect();
-    this.networkAvailable = () => connector.wake(true);
-    this.refreshToken = async () => connector.state !== "closed" && Boolean(await identity.tokens?.refresh());
-    this.join = client.join.bind(client);
+    const client = new FullClient(url, options);
+    super(url, options, client);
     this.list = client.list.bind(client);
     this.query = client.query.bind(client);
-    this.close = client.close.bind(client);
 
     // The hooks ask for the user before they have a query or a list. This is no part of the API. The object is
     // frozen, so that a Proxy of Vue returns it as it is, which a constant property demands.
     /** @type {import("./login/rendered-for.js").Viewer} */
     const viewer = {
-      mayShowDataOf: (owner) => identity.mayShowDataOf(owner),
+      mayShowDataOf: (owner) => client.connection.identity.mayShowDataOf(owner),
       watch: (listener) => client.onUserNews(listener),
     };
     Object.defineProperty(this, "viewer", { value: Object.freeze(viewer) });
@@ -68,35 +51,24 @@ export class SkeinClient {
   }
 }
 
-/** Client is a connection with its topics. */
-class Client {
+/** FullClient is the state of a SkeinClient. */
+class FullClient extends Client {
   /**
    * @param {string | Socket} url
    * @param {api.ClientOptions} options
    */
   constructor(url, options) {
-    const { expectedUser, getToken, onError, param, prefix = "skein", store, transport } = options;
-    warnOfUnknown("SkeinClient", options);
-    checkFunctions("SkeinClient", { onError, transport });
+    const { prefix = "skein", store } = options;
     if (store) checkStore("SkeinClient", store);
-    this.connection = wireFor(url, options).connection;
+    super("SkeinClient", options, () => wireFor(url, options));
     this.store = store;
     this.prefix = prefix;
-    this.topics = /** @type {Map<string, SharedTopic>} */ (new Map());
-    this.closed = false;
-    if (onError) this.connection.report = reporter(onError);
-    if (getToken !== undefined && getToken !== null) {
-      this.connection.identity.useTokens(getToken, { caller: "SkeinClient", param, report: this.connection.report });
-    }
-    // An undefined value is refused too, because it would silently turn the check off.
-    if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
+    if (store && this.expectedUser !== null) this.sendStoredOnOpen(store, this.expectedUser);
   }
 
-  /** @type {(user: string) => void} */
-  expect(user) {
-    const { connection, prefix, store } = this;
-    connection.identity.expect(user, { hasStore: [...connection.channels].some((channel) => channel.store) });
-    if (!store) return;
+  /** @type {(store: api.Store, user: string) => void} */
+  sendStoredOnOpen(store, user) {
+    const { connection, prefix } = this;
     const keyScan = keyScanOf(connection, store, connection.report);
     const own = prefixOfUser(prefix, user);
     connection.onOpen = async () => {
@@ -124,59 +96,11 @@ class Client {
     }
   }
 
-  /** @type {(user?: string | number | null) => void} */
-  connect(user = null) {
-    const { identity } = this.connection;
-    if (this.closed) throw new Error("connect: the client is closed; create a new one");
-    if (user !== null && typeof user !== "string" && typeof user !== "number") {
-      throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
-    }
-    const name = user === null ? null : String(user);
-    if (identity.needsDisconnectFor(name)) this.connection.disconnect();
-    identity.nameNextLogin(name);
-    this.connection.whileHidden = true;
-    void this.connection.connect();
-  }
-
-  /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => api.SkeinChannel} */
-  join(name, options, hook) {
-    return handleOf(this.addScreen(name, options, hook));
-  }
-
-  /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => Screen} */
-  addScreen(name, options = {}, hook) {
-    const { onLoad, onGap, onRestore, onError, params } = options;
-    warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
-    if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
-    if (typeof name !== "string" || name === "") {
-      throw new TypeError('join: the topic must be a string such as "room:1"');
-    }
-    checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
-    checkJSON([name, params], `join "${name}": the topic or a parameter`);
-
-    const topic = this.topics.get(name) ?? this.open(name);
-    const report = reporter((error) => (options.onError ?? this.connection.report)(error));
-    this.addStore(topic, hook?.store ?? this.store, hook?.store ? report : this.connection.report);
-    const screen = new Screen(topic, options, report, hook);
-    screen.reopen = () => this.reopen(name, screen);
-    topic.add(screen);
-    if (this.closed) void topic.close(); // a component can mount during a logout
-    return screen;
-  }
-
-  /** @type {(topic: SharedTopic, store: api.Store | undefined, report: (error: unknown) => void) => void} */
-  addStore({ channel }, store, report) {
+  /** @type {Client["addStore"]} */
+  addStore({ channel }, ofHook, reportToHook) {
+    const store = ofHook ?? this.store;
+    const report = ofHook && reportToHook ? reportToHook : this.connection.report;
     if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report });
-  }
-
-  /** @type {(name: string, screen: Screen) => void} */
-  reopen(name, screen) {
-    if (this.closed || !screen.channel.ended) return;
-
-    const existing = this.topics.get(name);
-    const topic = existing && !existing.channel.ended ? existing : this.open(name);
-    this.addStore(topic, this.store, this.connection.report);
-    topic.takeOver(screen);
   }
 
   /**
@@ -246,28 +170,6 @@ class Client {
     return handleOfQuery(query);
   }
 
-  /** @type {(name: string) => SharedTopic} */
-  open(name) {
-    const { topics } = this;
-    /** @type {SharedTopic} */
-    const topic = new SharedTopic(this.connection.wire, name, () => topics.get(name) === topic && topics.delete(name));
-    topics.set(name, topic);
-    return topic;
-  }
-
-  /** @returns {Promise<void>} */
-  close() {
-    const { connection } = this;
-    this.closed = true;
-    connection.identity.close();
-    const closings = [...this.topics.values()].map((topic) => topic.close());
-    connection.disconnect();
-
-    const saved = this.confirmWrites(closings);
-    saved.catch(connection.report); // for the callers that do not wait
-    return saved;
-  }
-
   /**
    * confirmWrites waits for the last writes. It rejects if the next client would miss an unsent message, or find one
    * that was cancelled.
@@ -289,7 +191,7 @@ class Client {
 
 /** @type {(url: string | Socket, options: api.ClientOptions) => import("./connection/wire.js").Wire} */
 function wireFor(url, options) {
-  if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
+  if (!isSocket(url)) return new WebSocketWire("SkeinClient", String(url), options);
   if (options.transport || options.heartbeatIntervalMs) {
     throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");
   }

@@ -8,6 +8,7 @@ import { randomKey } from "./base/random.js";
 import { Cursor } from "./channel/cursor.js";
 import { SendError, checkedMessage, outgoing } from "./channel/message.js";
 import { Reader } from "./channel/reader.js";
+import { ChannelClient } from "./channel-client.js";
 import { SkeinClient } from "./client.js";
 import { everybody } from "./login/rendered-for.js";
 import { follow } from "./sse/follow.js";
@@ -18,7 +19,7 @@ import { adoptChannel, adoptSocket } from "./transport/phoenix-socket.js";
 /** @import * as api from "../index.js" */
 /** @import { Channel, Socket } from "../phoenix.js" */
 
-export { SendError, SkeinClient, backoff, everybody, follow };
+export { ChannelClient, SendError, SkeinClient, backoff, everybody, follow };
 
 /**
  * resume lets a channel receive the messages that it missed while it was not joined.

@@ -46,6 +46,7 @@ test("each file imports only from the folders that its own may use", () => {
 
 test("only the folder login changes the state of an Identity, or reaches its parts", () => {
   const intrusion = /\bidentity\??\.(\w+(\.\w+)* (\|\||\?\?)?= |(logins|admission|authenticator|fallbackCheck)\b)/;
-  const others = ["index.js", "client.js", ...sources].filter((file) => !file.startsWith("login/"));
+  const files = ["index.js", "channel-client.js", "client.js", ...sources];
+  const others = files.filter((file) => !file.startsWith("login/"));
   assert.deepEqual(others.filter((file) => intrusion.test(read(file))), []);
 });

@@ -16,6 +16,7 @@ const optionNames = {
   SkeinClient: [
     "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
   ],
+  ChannelClient: ["expectedUser", "getToken", "params", "onError", "param", "transport", "heartbeatIntervalMs"],
   join: [...ofLoads, "params", "onRestore", "storeCursor"],
   list: ofList,
   query: ofQuery,

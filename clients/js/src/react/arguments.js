@@ -1,6 +1,6 @@
 // How the hooks read their arguments.
 
-import { SkeinClient } from "../../index.js";
+import { ChannelClient, SkeinClient } from "../../index.js";
 
 /** @import { QueryOptions, Topics } from "../../index.js" */
 
@@ -17,6 +17,8 @@ const clients = new WeakMap();
  * @type {(source: Source) => SkeinClient}
  */
 export function clientOf(source) {
+  const lacksHooks = source instanceof ChannelClient && !("list" in source);
+  if (lacksHooks) throw new TypeError("the hooks need a SkeinClient, not a ChannelClient");
   if ("join" in source) return source;
 
   const client = clients.get(source) ?? new SkeinClient(source);

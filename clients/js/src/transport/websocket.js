@@ -23,15 +23,17 @@ export function closeQuietly(conn, code, reason) {
 /** WebSocketWire is the wire of a client without phoenix.js. */
 export class WebSocketWire {
   /**
+   * @param {string} caller names the class of the client in errors
    * @param {string} url
    * @param {import("../../index.js").ClientOptions} options
    */
-  constructor(url, { params, transport, heartbeatIntervalMs = 30_000 }) {
+  constructor(caller, url, { params, transport, heartbeatIntervalMs = 30_000 }) {
     if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) {
       const rule = "the URL must be that of a mount, such as wss://example.com/socket or /socket";
-      throw new TypeError(`SkeinClient: ${rule}; put a query into params`);
+      throw new TypeError(`${caller}: ${rule}; put a query into params`);
     }
-    if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
+    if (!(heartbeatIntervalMs > 0)) throw new TypeError(`${caller}: heartbeatIntervalMs must be a positive number`);
+    this.caller = caller;
     this.url = url;
     this.params = () => currentParams(params);
     this.protocols = /** @type {() => string[] | undefined} */ (() => undefined);
@@ -62,7 +64,7 @@ export class WebSocketWire {
     const { connection, url, transport = globalThis.WebSocket } = this;
     if (!transport) {
       const advice = 'pass the class of the package "ws" as the option transport';
-      throw new TypeError(`SkeinClient: this platform has no WebSocket; ${advice}`);
+      throw new TypeError(`${this.caller}: this platform has no WebSocket; ${advice}`);
     }
     const absolute = url.startsWith("/") ? new URL(url, location.href).href : url;
     const mount = absolute.replace(/^http/, "ws").replace(/\/$/, "");
