@@ -9,7 +9,8 @@
 // all queued items into one message. So messages grow only while the process or the peer is busy.
 //
 // Both ends send a heartbeat every [HeartbeatInterval]. If nothing
-// was received for [IdleTimeout], the stream is closed, even if TCP reports no error.
+// was received for [IdleTimeout], the stream is closed, even if TCP reports no error. The time
+// in [Stream.Handle] does not count, because the receiver cannot hear its peer then.
 // Only whole messages count, so a stream with large ones can leave this to the keepalive of gRPC,
 // see [grpccall.Patient].
 //
@@ -197,6 +198,15 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 				return failed()
 			}
 			rest = rest[n:]
+
+			// A long queue must not hold back what only heartbeats carry.
+			select {
+			case <-heartbeat.C:
+				if err := send(s.Heartbeat()); err != nil {
+					return failed()
+				}
+			default:
+			}
 		}
 	}
 }
@@ -222,6 +232,7 @@ type receiver struct {
 	done     chan struct{}
 	err      error        // valid once done is closed; nil if the peer closed cleanly
 	messages atomic.Int64 // messages received so far
+	working  atomic.Bool  // on the latest of them
 }
 
 // reason returns why the stream of a finished receiver ended. If ctx has ended, this is
@@ -241,7 +252,9 @@ func receive[M any](recv func() (*M, error), handle func(*M) error) *receiver {
 			m, err := recv()
 			r.messages.Add(1)
 			if err == nil {
+				r.working.Store(true)
 				err = handle(m)
+				r.working.Store(false)
 			}
 			if err != nil {
 				if !errors.Is(err, io.EOF) {
@@ -254,7 +267,7 @@ func receive[M any](recv func() (*M, error), handle func(*M) error) *receiver {
 	return r
 }
 
-// silenceTimer calls a function if a receiver received nothing for [IdleTimeout]. It checks
+// silenceTimer calls a function if a receiver has waited for [IdleTimeout]. It checks
 // this every [HeartbeatInterval].
 type silenceTimer struct {
 	timer *time.Timer
@@ -271,7 +284,9 @@ func newSilenceTimer(r *receiver, timeout *failure.Timeout, expired func()) *sil
 			return
 		}
 
-		if count := r.messages.Load(); count != last {
+		count := r.messages.Load()
+		silent := count == last && !r.working.Load()
+		if !silent {
 			last, idle = count, 0
 		} else {
 			idle += HeartbeatInterval

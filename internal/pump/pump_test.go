@@ -247,6 +247,53 @@ func TestIdleStreamStaysOpen(t *testing.T) {
 	})
 }
 
+func TestOwnWorkIsNoSilence(t *testing.T) {
+	for _, work := range []time.Duration{6 * time.Second, time.Minute} {
+		eachTransport(t, func(t *testing.T, serve serveFunc) {
+			atServer := sync.OnceFunc(func() { time.Sleep(work) }) // virtual time
+			c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
+				handle := func(*request) error { atServer(); return nil }
+				return answers(numbers(), handle).Server(stream.Context(), stream)
+			})
+
+			ctx, cancel := context.WithCancelCause(t.Context())
+			over := errors.New("the work is long over")
+			defer time.AfterFunc(2*work, func() { cancel(over) }).Stop()
+			atClient := sync.OnceFunc(func() { time.Sleep(work) }) // virtual time
+			err := client(names(), func(*response) error { atClient(); return nil }).Client(ctx, c.Peer)
+			if !errors.Is(err, over) {
+				t.Errorf("with %s of work, the stream ended with %v", work, err)
+			}
+		})
+	}
+}
+
+func TestHeartbeatsPassALongQueue(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
+		const messages = 100
+		enough, received := errors.New("enough"), 0
+		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
+			return answers(numbers(), func(m *request) error {
+				if m.GetHeartbeat() {
+					return enough
+				}
+				received++
+				time.Sleep(100 * time.Millisecond) // virtual time
+				return nil
+			}).Server(stream.Context(), stream)
+		})
+
+		out := names()
+		for range messages {
+			out.Add(strings.Repeat("x", pump.MaxBatchBytes))
+		}
+		err := client(out, ignore[response]).Client(t.Context(), c.Peer)
+		if status.Convert(err).Message() != enough.Error() || received >= messages {
+			t.Errorf("ended with %v after %d of %d messages, want an earlier heartbeat", err, received, messages)
+		}
+	})
+}
+
 func TestUnresponsiveServerIsDetected(t *testing.T) {
 	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
