@@ -117,8 +117,11 @@ func (f *flusher) flushBatch() {
 	if f.ring != nil && len(f.batch) > 1 {
 		f.flushRing()
 	} else {
-		for _, c := range f.batch {
+		for i, c := range f.batch {
 			f.flush(c)
+			if i%ringEntries == ringEntries-1 {
+				f.watch.Begin() // a batch can have every socket
+			}
 		}
 	}
 	clear(f.batch)

@@ -49,6 +49,7 @@ func (f *flusher) flushRing() {
 		bufferFull := used > ringBytes-gatherBytes
 		if f.ring != nil && (f.ring.Full() || bufferFull) {
 			f.submit()
+			f.watch.Begin() // a batch can have every socket
 			used = 0
 		}
 

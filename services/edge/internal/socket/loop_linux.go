@@ -44,6 +44,8 @@ type loop struct {
 	again []*nativeConn          // connections with more data than one buffer
 	spare []*nativeConn
 
+	scanned int // index of the table at which the scan continues
+
 	inflater  wsframe.Inflater // shared by all connections
 	plaintext []byte           // likewise
 
@@ -96,13 +98,15 @@ func (l *loop) run() {
 		}
 		l.epoll.serve(l.handle)
 		if time.Until(nextScan) <= 0 {
-			l.scan()
-			nextScan = time.Now().Add(every)
+			complete := l.scan() // otherwise, the events that wait come before its next step
+			if complete {
+				nextScan = time.Now().Add(every)
+			}
 		}
 	}
 }
 
-// handle handles events and posts. It reports whether a socket has more data.
+// handle handles events and posts. It reports whether a socket has more data, or more posts wait.
 func (l *loop) handle(events []unix.EpollEvent) (more bool) {
 	l.watch.Begin()
 	defer l.watch.End()
@@ -120,14 +124,14 @@ func (l *loop) handle(events []unix.EpollEvent) (more bool) {
 	clear(conns)
 
 	l.readAgain()
-	l.attendPosts()
+	morePosts := l.attendPosts()
 
 	if l.bytes > 0 {
 		l.server.count.framesIn.Add(l.frames)
 		l.server.count.bytesIn.Add(l.bytes)
 		l.frames, l.bytes = 0, 0
 	}
-	return len(l.again) > 0
+	return len(l.again) > 0 || morePosts
 }
 
 // scanInterval returns the time between two scans, which is the resolution of the
@@ -161,10 +165,16 @@ func (l *loop) event(c *nativeConn, mask uint32) {
 	}
 }
 
-func (l *loop) attendPosts() {
+// attendPosts handles the next posts, and reports whether more wait. A disconnect can post every socket at once.
+func (l *loop) attendPosts() (more bool) {
 	l.inbox.Lock()
 	list := l.posts
-	l.posts = l.attended
+	more = len(list) > scanChunk
+	if more {
+		list, l.posts = list[:scanChunk:scanChunk], list[scanChunk:]
+	} else {
+		l.posts = l.attended
+	}
 	l.inbox.Unlock()
 
 	for _, c := range list {
@@ -172,6 +182,7 @@ func (l *loop) attendPosts() {
 	}
 	clear(list)
 	l.attended = list[:0]
+	return more
 }
 
 // attend handles a state change by another goroutine or by the handler.
@@ -243,34 +254,40 @@ func (l *loop) finish(c *nativeConn) {
 	l.server.end(&c.Conn)
 }
 
-// scan closes connections after their timeouts and frees unused memory.
-func (l *loop) scan() {
+// scan closes connections after their timeouts and frees unused memory. It visits one chunk of the table, and reports
+// whether that was the last one.
+func (l *loop) scan() (complete bool) {
 	l.watch.Begin()
 	defer l.watch.End()
 
-	for from, more := 0, true; more; from += scanChunk {
-		l.spare, more = l.table.chunk(l.spare[:0], from)
-		for _, c := range l.spare {
-			c.core.Mu.Lock()
-			c.core.Out.Trim()
-			if c.ready {
-				c.core.CloseIfStuck(c.settings())
-			}
-			late := c.ready && c.core.Phase() == transport.Closing && l.now > c.deadline
-			open := c.core.Phase() == transport.Open && c.ready
-			silent := time.Duration(l.now - c.lastFrame.Load())
-			if open && !c.streams && silent > c.mount.config().IdleTimeout {
-				c.shutdownWrite = true // an idle client probably does not respond to the close frame
-				c.core.BeginClose(phx.EndedIdle, "")
-			}
-			c.core.Mu.Unlock()
-
-			if late {
-				l.finish(c)
-			} else if open && c.streams && silent >= c.mount.heartbeat() {
-				c.beat()
-			}
+	var more bool
+	l.spare, more = l.table.chunk(l.spare[:0], l.scanned)
+	for _, c := range l.spare {
+		c.core.Mu.Lock()
+		c.core.Out.Trim()
+		if c.ready {
+			c.core.CloseIfStuck(c.settings())
 		}
-		clear(l.spare)
+		late := c.ready && c.core.Phase() == transport.Closing && l.now > c.deadline
+		open := c.core.Phase() == transport.Open && c.ready
+		silent := time.Duration(l.now - c.lastFrame.Load())
+		if open && !c.streams && silent > c.mount.config().IdleTimeout {
+			c.shutdownWrite = true // an idle client probably does not respond to the close frame
+			c.core.BeginClose(phx.EndedIdle, "")
+		}
+		c.core.Mu.Unlock()
+
+		if late {
+			l.finish(c)
+		} else if open && c.streams && silent >= c.mount.heartbeat() {
+			c.beat()
+		}
 	}
+	clear(l.spare)
+
+	l.scanned += scanChunk
+	if !more {
+		l.scanned = 0
+	}
+	return !more
 }
