@@ -2,8 +2,12 @@ package edge
 
 import (
 	"context"
+	"strings"
+	"time"
 
 	"github.com/skein-mesh/skein/internal/cluster"
+	"github.com/skein-mesh/skein/internal/wait"
+	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/internal/session"
 )
@@ -15,6 +19,7 @@ type calls struct{ *Edge }
 func (e calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResponse {
 	switch {
 	case call.GetDisconnect() != nil:
+		e.awaitLastMessages(ctx, call.GetDisconnect())
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Disconnected{Disconnected: e.disconnect(call.GetDisconnect())}}
 	case call.GetPoll() != nil:
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Poll{Poll: e.poll(ctx, call.GetPoll())}}
@@ -55,6 +60,23 @@ func (e calls) poll(ctx context.Context, req *meshv1.PollRequest) *meshv1.PollRe
 
 // sessionGone is the status for long-poll clients without a session.
 const sessionGone = 410
+
+// awaitLastMessages keeps the close of a whole topic behind the broadcasts that have arrived before it. The disconnect
+// of a user or a connection waits for nothing.
+func (e calls) awaitLastMessages(ctx context.Context, what *meshv1.Disconnect) {
+	if what.GetUser() != "" || what.GetConnection() != nil {
+		return
+	}
+
+	delivered := make(chan struct{})
+	done := func() { close(delivered) }
+	if topic := what.GetTopic(); strings.HasSuffix(topic, "*") {
+		e.hub.AfterAllDeliveries(time.Time{}, done)
+	} else {
+		e.hub.AfterDeliveries(topic, func() { e.hub.AfterDeliveries(topic+channel.PrivateSuffix, done) })
+	}
+	wait.For(ctx, delivered)
+}
 
 // disconnect closes the connections or channels that match all fields of the request.
 func (e calls) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {

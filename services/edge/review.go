@@ -33,8 +33,9 @@ type review struct {
 
 	mu       sync.Mutex // guards the fields below
 	outdated []transport.Conn
-	deadline time.Time      // for all of them
-	before   *namespace.Set // the namespaces before the reload that outdated the first of them
+	listed   map[uint64]bool // their ids
+	deadline time.Time       // for all of them
+	before   *namespace.Set  // the namespaces before the reload that outdated the first of them
 
 	suspended map[uint64]suspension // some of them, by the id of their connection
 }
@@ -109,12 +110,12 @@ func (r *review) postpone(outdated ...transport.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	known := make(map[uint64]bool, len(r.outdated))
-	for _, c := range r.outdated {
-		known[c.ID()] = true
+	if r.listed == nil {
+		r.listed = map[uint64]bool{}
 	}
 	for _, c := range outdated {
-		if !known[c.ID()] {
+		if !r.listed[c.ID()] {
+			r.listed[c.ID()] = true
 			r.outdated = append(r.outdated, c)
 			r.deadline = time.Now().Add(redecideTime)
 		}
@@ -139,7 +140,7 @@ func (r *review) first() (c transport.Conn, before *namespace.Set, share time.Du
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.outdated) == 0 {
-		r.outdated = nil
+		r.outdated, r.listed = nil, nil
 		return nil, nil, 0
 	}
 	return r.outdated[0], r.before, time.Until(r.deadline) / time.Duration(len(r.outdated))
@@ -183,6 +184,7 @@ func (r *review) redecideFirst(c transport.Conn) {
 	r.outdated = r.outdated[1:]
 	s, suspended := r.suspended[c.ID()]
 	delete(r.suspended, c.ID())
+	delete(r.listed, c.ID())
 	r.mu.Unlock()
 
 	if suspended {

@@ -32,9 +32,13 @@ func (e *Edge) suspend(lapse uplink.Lapse) {
 	e.disconnects.Add("", 0, reasonLapse)
 	e.directory.MissedKicks()
 
+	watch := e.deps.Telemetry.Loops.Add("suspends clients")
+	defer e.deps.Telemetry.Loops.Remove(watch)
+
 	event := protocol.Suspend{Admitted: lapse >= uplink.MissedUnknown, Guests: lapse >= uplink.MissedGuests}
 	var waiting []suspension
 	for _, s := range e.directory.All() {
+		watch.Begin()
 		c, hasConnection := s.Conn().(transport.Conn)
 		if !hasConnection || !s.Open() {
 			suspended := s.Suspend(event)

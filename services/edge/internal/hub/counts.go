@@ -25,6 +25,7 @@ type counts struct {
 	topics    atomic.Int64
 	vacancies atomic.Int64
 	members   atomic.Int64
+	backlogs  atomic.Int64
 	delivered atomic.Uint64
 	repairs   atomic.Uint64
 	dropped   [reasons]atomic.Uint64
@@ -64,8 +65,11 @@ func (h *Hub) observe(meter metric.Meter) error {
 		"Broadcasts from routers that were not delivered to any subscriber, by reason.")
 	repairs := all.Counter("skein.edge.history.repairs", "{read}",
 		"Reads of missing broadcasts from the history of a topic.")
+	backlog := all.Gauge("skein.edge.backlog", "By",
+		"Broadcasts of large topics that have reached this edge, and wait for their delivery.")
 
 	return all.Observe(func(o metric.Observer) {
+		metrics.Int(o, backlog, h.backlogBytes())
 		metrics.Int(o, topics, h.counts.topics.Load())
 		metrics.Int(o, members, h.counts.members.Load())
 		metrics.Int(o, repairs, h.counts.repairs.Load())

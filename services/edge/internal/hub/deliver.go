@@ -1,6 +1,8 @@
 package hub
 
 import (
+	"time"
+
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -110,7 +112,7 @@ func (m *Message) encode(f Format) variant {
 
 // Deliver sends b to every subscriber of its topic, except for the excluded connection,
 // and returns their number. It never blocks, because a socket with a slow client closes
-// itself.
+// itself. The subscribers of a large topic receive b later, and are all counted; see [Hub.AwaitRoom].
 func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 	defer h.later.run()
 
@@ -134,7 +136,7 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 	sh := h.shard(b.Topic)
 	sh.mu.RLock()
 	t := sh.topics[b.Topic]
-	mustWait := t != nil && t.confirmed && t.feed != nil && t.feed.behind()
+	mustWait := t != nil && t.confirmed && (!t.fitsOneStep() || t.feed != nil && t.feed.behind())
 	if mustWait {
 		sh.mu.RUnlock()
 		return h.deliverBehind(sh, b)
@@ -145,14 +147,34 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 		h.counts.dropped[reasonNoSubscriber].Add(1)
 		return 0
 	}
-	return h.send(t, b)
+	return h.send(sh, t, b)
 }
 
-// send delivers b to all subscribers except for the excluded connection.
-func (h *Hub) send(t *topic, b channel.Broadcast) int {
-	n := t.deliver(&Message{broadcast: b})
-	h.counts.delivered.Add(uint64(n)) //nolint:gosec // a count
-	return n
+// send delivers b to all subscribers except for the excluded connection. The caller needs the exclusive lock of the
+// shard, unless the topic fits one step.
+func (h *Hub) send(sh *shard, t *topic, b channel.Broadcast) int {
+	m := &Message{broadcast: b}
+	if !t.fitsOneStep() {
+		h.sendLater(sh, t, m)
+		return len(t.members)
+	}
+
+	var n uint64
+	for _, s := range t.members {
+		n += m.deliverTo(s)
+	}
+	h.counts.delivered.Add(n)
+	return int(n) //nolint:gosec // at most a step
+}
+
+func (h *Hub) sendLater(sh *shard, t *topic, m *Message) {
+	var n uint64
+	h.enqueue(sh, t, pass{
+		visit:  func(s Subscriber) { n += m.deliverTo(s) },
+		finish: func() { h.counts.delivered.Add(n) },
+		bytes:  len(m.broadcast.Event) + len(m.broadcast.Payload),
+	})
+	t.backlog.arrived = time.Now()
 }
 
 // Position returns the position of the broadcast in the history of its topic.
@@ -168,24 +190,16 @@ func (m *Message) Unrecorded() bool {
 	return b.Position.Epoch == 0 && !b.SkipHistory && !channel.ServerOwns(b.Event, false)
 }
 
-func (t *topic) deliver(m *Message) int {
+// deliverTo returns the number of deliveries, which is 0 for an excluded subscriber.
+func (m *Message) deliverTo(s Subscriber) uint64 {
 	excludesNobody := m.broadcast.Except.ID == 0 && m.broadcast.ExceptUser == ""
-	if excludesNobody {
-		for _, s := range t.members {
-			s.Deliver(m)
-		}
-		return len(t.members)
+	if excludesNobody || !s.Excludes(&m.broadcast) {
+		s.Deliver(m)
+		return 1
 	}
 
-	n := 0
-	for _, s := range t.members {
-		switch {
-		case !s.Excludes(&m.broadcast):
-			s.Deliver(m)
-			n++
-		case s.subscription().Resumes && m.Position().Epoch != 0:
-			s.Excluded(m.Position())
-		}
+	if s.subscription().Resumes && m.Position().Epoch != 0 {
+		s.Excluded(m.Position())
 	}
-	return n
+	return 0
 }

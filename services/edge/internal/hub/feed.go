@@ -16,6 +16,7 @@ type feed struct {
 	shard     *shard
 	topic     *topic
 	delivered int // subscribers of the latest broadcast
+	visits    int // of subscribers, since the caller has taken the lock
 
 	began     time.Time // when the first position arrived, if the topic was confirmed before that
 	announced time.Time // when an owner last sent its position without a broadcast
@@ -45,7 +46,7 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 			t.feed.began = time.Now()
 		}
 		if b.Event == "" {
-			t.beginAt(b.Position)
+			h.beginAt(sh, t, b.Position)
 		}
 		defer h.beginHistory(sh, t, b.Position.Epoch) // after b
 	}
@@ -53,7 +54,7 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 		t.feed.announced = time.Now()
 	}
 
-	t.feed.delivered = 0
+	t.feed.delivered, t.feed.visits = 0, 0
 	if !reaches(t.feed.arrived, b.Position) {
 		t.feed.arrived = b.Position
 	}
@@ -76,12 +77,12 @@ func (h *Hub) beginHistory(sh *shard, t *topic, epoch uint64) {
 
 // beginAt passes the first position of the topic to the subscribers that resume. Their joins
 // may have read an earlier one.
-func (t *topic) beginAt(at channel.Position) {
-	for _, s := range t.members {
+func (h *Hub) beginAt(sh *shard, t *topic, at channel.Position) {
+	h.each(sh, t, pass{visit: func(s Subscriber) {
 		if s.subscription().Resumes {
 			s.Reached(at)
 		}
-	}
+	}})
 }
 
 func entryOf(b channel.Broadcast) follow.Entry[channel.Broadcast] {
@@ -107,6 +108,8 @@ func (f *feed) handlePage(p *Page, err error) {
 	if f.shard.topics[f.topic.name] != f.topic {
 		return
 	}
+
+	f.visits = 0
 	if err != nil {
 		f.topic.feed = nil
 		f.topic.lastEpoch = f.Last().Epoch
@@ -130,8 +133,17 @@ func (f *feed) handlePage(p *Page, err error) {
 // Deliver implements [follow.Sink].
 func (f *feed) Deliver(b channel.Broadcast) {
 	f.releaseUpTo(channel.Position{Epoch: b.Position.Epoch, Offset: b.Position.Offset - 1})
-	f.delivered = f.hub.send(f.topic, b)
+	f.delivered = f.send(b)
 	f.releaseUpTo(b.Position)
+}
+
+// send delivers one of a series of broadcasts. A read can release so many that even a small topic needs a backlog.
+func (f *feed) send(b channel.Broadcast) (subscribers int) {
+	f.visits += len(f.topic.members)
+	if f.visits > stepSize {
+		f.hub.beginBacklog(f.shard, f.topic)
+	}
+	return f.hub.send(f.shard, f.topic, b)
 }
 
 // Stray implements [follow.Sink]. Subscribers that resume notice the position.

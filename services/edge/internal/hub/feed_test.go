@@ -17,13 +17,16 @@ type ending struct {
 	failed func()
 }
 
+func (*ending) Subscribed(error) {}
+
 func (e *ending) Failed() { e.failed() }
 
 func TestEndsOfChannelsAreSpread(t *testing.T) {
 	for _, c := range []struct{ topics, channels, seconds, peak int }{
 		{10_000, 1, 3, 3334},
 		{60_000, 1, 10, 6668},
-		{1, 40_000, 12, 3334},
+		{1, 10_000, 3, 3334},
+		{1, 100_000, 10, 10_002},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			h, _ := newHub(t)

@@ -48,18 +48,25 @@ func (h *Hub) Doubt() {
 }
 
 func (h *Hub) eachConfirmed(match func(topic string) bool, visit func(*shard, *topic)) {
-	visitShard := func(sh *shard) {
+	for i := range h.shards {
+		sh, work := &h.shards[i], 0
 		sh.mu.Lock()
-		defer sh.mu.Unlock()
 		for _, t := range sh.topics {
+			work++
 			if t.confirmed && match(t.name) {
+				work += len(t.members)
 				visit(sh, t)
 			}
-		}
-	}
 
-	for i := range h.shards {
-		visitShard(&h.shards[i])
+			// The loop still yields each topic that stays in the map meanwhile.
+			if work >= stepSize {
+				work = 0
+				sh.mu.Unlock()
+				h.later.run()
+				sh.mu.Lock()
+			}
+		}
+		sh.mu.Unlock()
 		h.later.run()
 	}
 }

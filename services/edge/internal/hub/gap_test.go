@@ -34,11 +34,12 @@ func TestWarningsAreSpreadAndDoNotPileUp(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, _ := newHub(t)
 		last := listen(1)
+		h.Join("t", last) // the hub begins with the newest member
 		for range 10_000 {
 			h.Join("t", listen(2))
 		}
-		h.Join("t", last)
 		h.Confirm("t", nil)
+		synctest.Wait()
 
 		for range 3 {
 			h.Interrupt(everyTopic, time.Time{}, false)

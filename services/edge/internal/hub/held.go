@@ -44,10 +44,11 @@ func (h *Hub) deliverBehind(sh *shard, b channel.Broadcast) (subscribers int) {
 		return 0
 	}
 	f := t.feed
-	if f == nil || !f.behind() { // the read has just ended
-		return h.send(t, b)
+	if f == nil || !f.behind() {
+		return h.send(sh, t, b)
 	}
 
+	f.visits = 0
 	f.held = append(f.held, held{b, f.arrived})
 	f.heldBytes += heldOverhead + len(b.Payload)
 	if f.heldBytes > maxHeld {
@@ -75,7 +76,7 @@ func (f *feed) releaseUpTo(at channel.Position) {
 func (f *feed) release(n int) {
 	for _, b := range f.held[:n] {
 		f.heldBytes -= heldOverhead + len(b.Payload)
-		f.hub.send(f.topic, b.Broadcast)
+		f.send(b.Broadcast)
 	}
 
 	clear(f.held[:n])

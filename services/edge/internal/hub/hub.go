@@ -10,6 +10,9 @@
 // delivery after [Hub.Leave], or during [Hub.BetweenDeliveries]. Only this package calls
 // other packages while it holds a lock. The called functions may only add messages to a
 // queue.
+//
+// The hub releases that lock after each step of about a thousand subscribers. Longer work waits in the
+// backlog of its topic (backlog.go), so the caller of [Hub.Deliver] goes on with other topics.
 package hub
 
 import (
@@ -80,6 +83,8 @@ type Subscription struct {
 	warningDue bool
 	// index is the place in the topic's members, starting at 1. It is 0 while the subscriber is in no topic.
 	index int32
+	// nextPass is the number of the next [pass] that visits the subscriber.
+	nextPass uint32
 }
 
 func (s *Subscription) subscription() *Subscription { return s } //nolint:unused // implements Subscriber for types that embed a Subscription
@@ -88,6 +93,10 @@ const shardCount = 64
 
 // Hub distributes broadcasts on one edge. All methods may be called concurrently.
 type Hub struct {
+	// AwaitWriters slows the backlogs down while the edge cannot write as fast. It may be nil. Set it before the first
+	// delivery.
+	AwaitWriters func()
+
 	interest  Interest
 	histories Histories
 	seed      maphash.Seed
@@ -105,7 +114,8 @@ type shard struct {
 	names  ordered.Keys // of topics
 	vacant []vacancy    // topics without members, oldest first
 
-	failed map[string]map[Subscriber]struct{} // by topic; see [shard.keepFailed]
+	failed     map[string]map[Subscriber]struct{} // by topic; see [shard.keepFailed]
+	backlogged map[*topic]struct{}                // the topics with a backlog
 }
 
 // topic exists while the edge is subscribed to it. It is in one of three states:
@@ -119,6 +129,8 @@ type topic struct {
 	name      string
 	members   []Subscriber // joined if confirmed, otherwise waiting
 	confirmed bool
+	passes    uint32        // the number of the next [pass]
+	backlog   *backlog      // nil while no work waits
 	feed      *feed         // nil if the topic has no history, or before its first position
 	lastEpoch uint64        // of the feed that a failed read has ended; otherwise 0
 	vacant    time.Duration // time when the last member left
@@ -130,6 +142,7 @@ func New(interest Interest, histories Histories, meter metric.Meter) (*Hub, erro
 	h.vacated = make(chan struct{}, 1)
 	for i := range h.shards {
 		h.shards[i].topics = make(map[string]*topic)
+		h.shards[i].backlogged = make(map[*topic]struct{})
 	}
 	if err := h.observe(meter); err != nil {
 		return nil, fmt.Errorf("hub metrics: %w", err)
@@ -211,13 +224,7 @@ func (h *Hub) Leave(name string, s Subscriber, last func()) bool {
 		return false
 	}
 
-	t := sh.topics[name]
-	t.remove(s)
-	h.counts.members.Add(-1)
-	if len(t.members) == 0 {
-		h.vacate(sh, t)
-	}
-
+	h.remove(sh, sh.topics[name], s)
 	if last != nil {
 		last()
 	}
@@ -255,7 +262,16 @@ func (h *Hub) BetweenDeliveries(name string, s Subscriber, do func()) bool {
 // the broadcasts of the topic from now on. Otherwise, the waiting joins fail. It does
 // nothing if the topic is not waiting.
 func (h *Hub) Confirm(name string, err error) {
-	for _, s := range h.confirm(name, err) {
+	waiting := h.confirm(name, err)
+	if len(waiting) > stepSize {
+		go completeJoins(waiting, err)
+	} else {
+		completeJoins(waiting, err)
+	}
+}
+
+func completeJoins(waiting []Subscriber, err error) {
+	for _, s := range waiting {
 		s.Subscribed(err)
 	}
 }
@@ -284,17 +300,24 @@ func (h *Hub) confirm(name string, err error) []Subscriber {
 	return waiting
 }
 
-// drop removes a topic, and returns its subscribers.
-func (h *Hub) drop(sh *shard, t *topic) []Subscriber {
-	members := t.members
-	for _, s := range members {
+// drop removes a topic with its subscribers.
+func (h *Hub) drop(sh *shard, t *topic) {
+	for _, s := range t.members {
 		s.subscription().index = 0
 	}
-	h.counts.members.Add(-int64(len(members)))
+	h.counts.members.Add(-int64(len(t.members)))
 	t.members = nil
 
 	h.forget(sh, t)
-	return members
+}
+
+// remove takes a subscriber out of its topic.
+func (h *Hub) remove(sh *shard, t *topic, s Subscriber) {
+	t.remove(s)
+	h.counts.members.Add(-1)
+	if len(t.members) == 0 {
+		h.vacate(sh, t)
+	}
 }
 
 func (h *Hub) forget(sh *shard, t *topic) {

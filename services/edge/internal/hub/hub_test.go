@@ -382,6 +382,9 @@ func BenchmarkDeliver(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				h.Deliver(m)
+				for waited := true; waited; {
+					waited = h.AwaitRoom(m.Topic)
+				}
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/delivery")
 		})

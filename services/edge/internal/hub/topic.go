@@ -3,10 +3,12 @@ package hub
 func (t *topic) add(s Subscriber) {
 	t.members = append(t.members, s)
 	s.subscription().index = int32(len(t.members)) //nolint:gosec // the number of sockets is limited
+	s.subscription().nextPass = t.passes
 }
 
 func (t *topic) replace(old, s Subscriber) {
 	s.subscription().index, old.subscription().index = old.subscription().index, 0
+	s.subscription().nextPass = old.subscription().nextPass
 	t.members[s.subscription().index-1] = s
 }
 

@@ -1,7 +1,6 @@
 package hub
 
 import (
-	"slices"
 	"sync"
 	"time"
 )
@@ -35,10 +34,13 @@ func (t *failTurns) take() time.Duration {
 	return wait % failSpread
 }
 
-// failInTurns removes a confirmed topic without a history, and ends each channel when it has its turn.
+// failInTurns removes a confirmed topic without a history, and ends each channel when it has its turn. A large topic
+// stays if a channel has joined it in the meantime, until the uplink fails it again.
 func (h *Hub) failInTurns(sh *shard, t *topic) {
-	for _, s := range h.drop(sh, t) {
+	fail := func(s Subscriber) {
+		h.remove(sh, t, s)
 		sh.keepFailed(t.name, s)
+
 		wait := h.failTurns.take() % plainSpread
 		if wait < shortestWait {
 			s.Failed()
@@ -46,41 +48,38 @@ func (h *Hub) failInTurns(sh *shard, t *topic) {
 			h.callAfter(wait, sh, s.Failed)
 		}
 	}
+	forget := func() {
+		if len(t.members) == 0 && sh.topics[t.name] == t {
+			h.forget(sh, t)
+		}
+	}
+	h.each(sh, t, pass{visit: fail, finish: forget})
 }
 
 // endInTurns removes the matching subscribers from a confirmed topic, and ends their channels one after the other.
 func (h *Hub) endInTurns(sh *shard, t *topic, matches func(*Subscription) bool) {
-	var after time.Duration
-	for _, s := range slices.Backward(t.members) { // remove changes the list after s only
-		if !matches(s.subscription()) {
-			continue
+	h.each(sh, t, pass{visit: func(s Subscriber) {
+		if matches(s.subscription()) {
+			h.remove(sh, t, s)
+			sh.keepFailed(t.name, s)
+			h.callAfter(h.failTurns.take(), sh, s.Failed)
 		}
-		t.remove(s)
-		sh.keepFailed(t.name, s)
-		h.counts.members.Add(-1)
-		turn := h.failTurns.take()
-		h.callAfter(max(after, turn), sh, s.Failed)
-		after += failInterval
-	}
-
-	if after > 0 && len(t.members) == 0 {
-		h.vacate(sh, t)
-	}
+	}})
 }
 
 // warnInTurns reports a gap to each subscriber without a cursor when it has its turn. A report that still waits also
 // covers this gap, so a series of gaps needs only one timer for each subscriber.
 func (h *Hub) warnInTurns(sh *shard, t *topic) {
-	for _, s := range t.members {
+	h.each(sh, t, pass{visit: func(s Subscriber) {
 		state := s.subscription()
 		if state.Resumes || state.warningDue {
-			continue
+			return
 		}
 
 		wait := h.failTurns.take()
 		if wait < shortestWait {
 			s.Missed()
-			continue
+			return
 		}
 
 		state.warningDue = true
@@ -88,7 +87,7 @@ func (h *Hub) warnInTurns(sh *shard, t *topic) {
 			state.warningDue = false
 			s.Missed()
 		})
-	}
+	}})
 }
 
 // callAfter calls a method of a subscriber later, under the lock of its shard.

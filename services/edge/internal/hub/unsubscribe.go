@@ -42,19 +42,21 @@ func (h *Hub) Run(ctx context.Context) error {
 func (h *Hub) sweep() {
 	before := time.Since(h.startTime) - UnsubscribeDelay
 	for i := range h.shards {
-		h.sweepShard(&h.shards[i], before)
+		for more := true; more; {
+			more = h.sweepShard(&h.shards[i], before)
+		}
 	}
 }
 
 // sweepShard removes topics without members since the given time. Topics without a
 // confirmation are left to [Hub.Confirm]. Otherwise, a late confirmation could be taken
-// for that of a later subscription.
-func (h *Hub) sweepShard(sh *shard, before time.Duration) {
+// for that of a later subscription. It makes one step, and reports whether more topics may be due.
+func (h *Hub) sweepShard(sh *shard, before time.Duration) (more bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 
 	n := 0
-	for n < len(sh.vacant) && sh.vacant[n].since <= before {
+	for n < min(len(sh.vacant), stepSize) && sh.vacant[n].since <= before {
 		t, since := sh.vacant[n].topic, sh.vacant[n].since
 		n++
 		stillVacant := len(t.members) == 0 && t.vacant == since
@@ -63,7 +65,7 @@ func (h *Hub) sweepShard(sh *shard, before time.Duration) {
 		}
 	}
 	if n == 0 {
-		return
+		return false
 	}
 
 	h.counts.vacancies.Add(-int64(n))
@@ -72,4 +74,5 @@ func (h *Hub) sweepShard(sh *shard, before time.Duration) {
 	if len(sh.vacant) == 0 {
 		sh.vacant = nil
 	}
+	return n == stepSize
 }

@@ -35,12 +35,16 @@ type core struct {
 	counts    counts
 	counted   counted
 
-	occupancies occupancies
-	index       *searchIndex // nil before the first search
+	// pause lets other callers use the core in the middle of a [walk].
+	pause func()
+
+	announcement announcement // the latest one
+	occupancies  occupancies
+	index        *searchIndex // nil before the first search
 }
 
 func newCore(cfg Config) *core {
-	return &core{cfg: cfg, refs: newRefs(), topics: map[string]*topic{}, ports: map[string]port{}}
+	return &core{cfg: cfg, refs: newRefs(), topics: map[string]*topic{}, ports: map[string]port{}, pause: func() {}}
 }
 
 // ownerPort returns the stream to the owner of a name, or nil.
@@ -54,6 +58,7 @@ func (c *core) enter(name string, w session.Watcher, maxListed int, p *localPres
 		t = &topic{
 			name: name, maxListed: maxListed, presences: map[string]*listedPresence{},
 			members: map[session.Watcher]*listedPresence{}, newcomers: map[session.Watcher]struct{}{},
+			announced: c.announcement.number,
 		}
 		c.topics[name] = t
 		t.stateDeadline = now.Add(c.cfg.StateWait)
@@ -123,7 +128,7 @@ func (c *core) leave(name string, w session.Watcher, moving bool) {
 	var change meshv1.TrackChange
 	switch {
 	case r == nil:
-	case moving && c.ownerPort(name) != nil:
+	case moving && c.portOf(t) != nil:
 		c.disown(t, r)
 		change.Moving = []string{r.GetRef()}
 	default:
@@ -200,7 +205,7 @@ func (c *core) forget(t *topic) {
 // sendChange sends a change to the owner of a topic. If the owner is not connected,
 // attach sends everything later.
 func (c *core) sendChange(t *topic, change *meshv1.TrackChange) {
-	p := c.ownerPort(t.name)
+	p := c.portOf(t)
 	if p == nil || !change.GetUnwatch() && change.GetWatch() == 0 && len(change.GetPut())+len(change.GetGone())+len(change.GetMoving()) == 0 {
 		return
 	}

@@ -37,5 +37,6 @@
 //
 // The type core makes all decisions. It does no I/O and receives the time as an argument.
 // One mutex protects it. [Tracker.Run] sends events after it has released the mutex,
-// because sending takes locks of package hub.
+// because sending takes locks of package hub. A loop over all topics or keys releases the mutex
+// after each step; see announce.go.
 package presence

@@ -3,6 +3,7 @@ package presence
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"google.golang.org/grpc"
@@ -38,7 +39,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	s := &stream{target: l.target, accepted: accepted, kick: cancel, out: queue.New(t.cfg.QueueBytes, cost)}
+	s := &stream{target: l.target, core: t.core, accepted: accepted, kick: cancel, out: queue.New(math.MaxInt, cost)}
 	s.grace = t.announcedGrace()
 	hello := &meshv1.TrackHello{Edge: t.cfg.ID, Incarnation: t.cfg.Incarnation}
 	if s.grace >= 0 {
@@ -67,6 +68,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 type stream struct {
 	// Static after construction.
 	target
+	core     *core
 	accepted pump.Accepted
 	kick     context.CancelCauseFunc
 	out      *queue.Queue[*meshv1.TrackStep]
@@ -78,16 +80,19 @@ type stream struct {
 	// Guarded by the mutex of the tracker.
 	pushed uint64 // number of steps
 	taken  uint64 // number of acknowledged steps
+	full   bool   // a step was dropped, so no later one may follow
 }
 
 // send implements port. If the queue is full, the stream ends, and the next one sends
-// everything again.
+// everything again. That must fit, so the limit grows with the edge.
 func (s *stream) send(step *meshv1.TrackStep) {
 	s.pushed++
-	err := s.out.Push(step)
-	if err != nil {
+	s.full = s.full || s.out.Cost() > s.core.cfg.QueueBytes+s.core.announcementBytes()
+	if s.full {
 		s.kick(queue.ErrFull)
+		return
 	}
+	s.out.Add(step)
 }
 
 func (s *stream) pack(steps []*meshv1.TrackStep) *meshv1.TrackRequest {

@@ -107,17 +107,26 @@ func (o *occupancies) report(key occupancy.Key) {
 }
 
 // announce reports all keys that an instance owns.
-func (o *occupancies) announce(p port) {
-	var all []*meshv1.Occupancy
-	for key := range o.keys {
-		if o.owner(key.Name) == p {
-			all = append(all, o.describe(key))
+func (o *occupancies) announce(p port, pause func()) {
+	var described []*meshv1.Occupancy
+	send := func() {
+		for part := range slices.Chunk(described, stepPresences) {
+			sendOccupancies(p, part...)
 		}
+		described = nil
 	}
 
-	for part := range slices.Chunk(all, stepPresences) {
-		sendOccupancies(p, part...)
+	w := walk{pause: pause}
+	for key := range o.keys {
+		if o.owner(key.Name) == p {
+			described = append(described, o.describe(key))
+		}
+		if w.due(1) {
+			send() // first, or it could undo a change during the pause
+			w.pause()
+		}
 	}
+	send()
 }
 
 // connected reports whether the owner of every key is connected.

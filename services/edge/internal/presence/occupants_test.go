@@ -48,7 +48,7 @@ func TestOccupantsReportFirstAndLastClients(t *testing.T) {
 		{func() { o.Leave(1, false); o.Leave(1, false); o.SetUser(1, "eve") }, "ada false 1000 0"},
 		{func() { o.Leave(2, true) }, "bob false 10000 0, room:1 false 10000 0"},
 		{func() { store(owner, 7); store(previous, 0); store(previous, 5) }, "eve false 10000 7"},
-		{func() { store(owner, 0); counted.announce(owner) }, ""},
+		{func() { store(owner, 0); counted.announce(owner, func() {}) }, ""},
 	} {
 		owner.lines = nil
 		if step.do(); strings.Join(owner.lines, ", ") != step.want {

@@ -3,81 +3,8 @@ package presence
 import (
 	"time"
 
-	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
-
-// attach adds a stream to an instance, and reports all topics that the instance owns.
-func (c *core) attach(instance string, p port) {
-	c.ports[instance] = p
-	for _, t := range c.topics {
-		if c.view.Owner(t.name) == instance {
-			c.announce(t)
-		}
-	}
-	c.announced(p)
-}
-
-// detach removes a stream. Replicas are kept.
-func (c *core) detach(instance string, p port) {
-	if c.ports[instance] == p {
-		delete(c.ports, instance)
-	}
-}
-
-// adopt sets the ready presence instances. Topics with a new owner are reported to it,
-// and released at the previous owner.
-func (c *core) adopt(view ring.Ring) {
-	before := c.view
-	if view.Hash() == before.Hash() {
-		return
-	}
-	c.view = view
-
-	for _, p := range c.ports {
-		p.send(&meshv1.TrackStep{Step: &meshv1.TrackStep_Announcing{Announcing: true}})
-	}
-
-	for _, t := range c.topics {
-		old := before.Owner(t.name)
-		if view.Owner(t.name) == old {
-			continue
-		}
-		if p := c.ports[old]; p != nil {
-			change := &meshv1.TrackChange{Topic: t.name, Release: true}
-			p.send(&meshv1.TrackStep{Step: &meshv1.TrackStep_Change{Change: change}})
-		}
-		c.announce(t)
-		c.plan(t) // without an owner, channels do not wait for its state
-	}
-
-	for _, p := range c.ports {
-		c.announced(p)
-	}
-}
-
-// announce reports all presences of a topic to its owner, and requests those of the other
-// edges.
-func (c *core) announce(t *topic) {
-	change := &meshv1.TrackChange{}
-	c.requestState(t, change)
-	for _, r := range t.members {
-		if r == nil {
-			continue
-		}
-		if len(change.GetPut()) == stepPresences {
-			c.sendChange(t, change)
-			change = &meshv1.TrackChange{}
-		}
-		r.putInto(change)
-	}
-	c.sendChange(t, change)
-}
-
-func (c *core) announced(p port) {
-	c.occupancies.announce(p)
-	p.send(&meshv1.TrackStep{Step: &meshv1.TrackStep_Announced{Announced: c.view.Hash()}})
-}
 
 // take processes an update with the presences of other edges.
 func (c *core) take(u *meshv1.TrackUpdate) {
@@ -118,6 +45,10 @@ func (c *core) takeCount(t *topic, others uint64) {
 	t.receiving = false
 	t.relist()
 
+	onlyOwn := len(t.presences) == t.own
+	if onlyOwn {
+		return
+	}
 	for _, r := range t.presences {
 		if !r.own {
 			t.remove(r)

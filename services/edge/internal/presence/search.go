@@ -14,14 +14,20 @@ type searchIndex struct {
 // KeyOf returns the key of a connection in the list of a topic, or "" if it has no entry there.
 func (t *Tracker) KeyOf(connection uint64, name string) string {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	_, hasList := t.core.topics[name]
+	t.mu.Unlock()
+	if !hasList {
+		return ""
+	}
 
+	defer t.lockForWalk()()
+	index := t.core.searchable()
 	one := t.core.topics[name]
 	if one == nil {
 		return ""
 	}
 
-	for _, channel := range t.core.searchable().byConnection.Append(nil, connection) {
+	for _, channel := range index.byConnection.Append(nil, connection) {
 		if p := one.members[channel]; p != nil {
 			return p.GetKey()
 		}
@@ -31,18 +37,23 @@ func (t *Tracker) KeyOf(connection uint64, name string) string {
 
 // WithKey returns the channels of this edge that have an entry with this key, in any topic.
 func (t *Tracker) WithKey(key string) []*session.Channel {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.lockForWalk()()
 	return t.core.searchable().byKey.Append(nil, key)
 }
 
 // searchable builds the index at its first call. Only operators search, so other edges save the memory.
 func (c *core) searchable() *searchIndex {
-	if c.index == nil {
-		c.index = new(searchIndex)
-		for _, one := range c.topics {
-			for w, p := range one.members {
-				c.rekey(w, nil, p)
+	if c.index != nil {
+		return c.index
+	}
+
+	c.index = new(searchIndex) // first, so that it follows the changes during the pauses
+	progress := walk{pause: c.pause}
+	for _, one := range c.topics {
+		for w, p := range one.members {
+			c.rekey(w, nil, p)
+			if progress.due(1) {
+				progress.pause()
 			}
 		}
 	}

@@ -45,6 +45,7 @@ func (c *core) when(t *topic) time.Time {
 	}
 
 	switch {
+	case t.backlogged:
 	case t.blank:
 		sooner(past)
 	case t.counts && t.recount:
@@ -94,6 +95,7 @@ func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 	}
 
 	switch {
+	case t.backlogged:
 	case t.counts:
 		countIsDue := t.recount && !now.Before(t.counted.Add(CountInterval))
 		if t.blank || countIsDue {
@@ -120,4 +122,12 @@ func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 	}
 
 	return s, s.toAll || len(s.newcomers)+len(s.joins)+len(s.leaves) > 0
+}
+
+// setBacklogged holds the broadcasts of a topic back, or lets them continue.
+func (c *core) setBacklogged(name string, backlogged bool) {
+	if t := c.topics[name]; t != nil {
+		t.backlogged = backlogged
+		c.plan(t)
+	}
 }

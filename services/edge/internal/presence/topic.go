@@ -22,6 +22,7 @@ type topic struct {
 	index     int                                 // index in the agenda
 
 	// State of the owner.
+	announced uint64                 // number of the latest [announcement] that has reached the topic
 	watch     uint64                 // number of the request; updates with another number are outdated
 	synced    bool                   // the owner has sent its list
 	incoming  []*presencev1.Presence // incomplete state
@@ -35,6 +36,7 @@ type topic struct {
 	counts        bool                         // clients receive only the number
 	blank         bool                         // all clients must empty their lists
 	restate       bool                         // all clients must receive a state
+	backlogged    bool                         // the last broadcast has yet to reach all clients, so further changes merge
 	recount       bool                         // the number has changed
 	joins         []*listedPresence            // since the last diff; some may have left
 	leaves        []*listedPresence

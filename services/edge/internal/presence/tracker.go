@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"time"
 
@@ -30,7 +31,7 @@ type Config struct {
 	Incarnation uint64        // of this process of the edge
 	Interval    time.Duration // minimum time between two diffs of a topic
 	StateWait   time.Duration // maximum wait of a new channel for the owner's list
-	QueueBytes  int           // maximum memory of the queue for one presence instance
+	QueueBytes  int           // maximum memory of the queue for one presence instance, beside one announcement
 }
 
 // Default returns the default configuration.
@@ -57,16 +58,25 @@ type Deps struct {
 	Dial    func(address string) (*grpc.ClientConn, error) // must not block
 	Deliver func(channel.Broadcast) int                    // sends to the subscribers of this edge, and returns their number
 	Paused  func() bool                                    // holds the updates for clients back, which still merge; may be nil
+	Backlog Backlog                                        // of Deliver; may be nil
 	Events  namespace.BackendEvents
 	Limits  *steps.Recent // receives the lists and the ids that are too large; may be nil
 	Log     *slog.Logger
 	Meter   metric.Meter
 }
 
+// Backlog has the broadcasts of large topics until they have reached all subscribers.
+type Backlog interface {
+	// Backlogged reports whether it has any of a topic.
+	Backlogged(topic string) bool
+	// AfterDeliveries calls done when those that it has now are delivered.
+	AfterDeliveries(topic string, done func())
+}
+
 // Intervals and timeouts.
 const (
 	checkInterval = 250 * time.Millisecond // time between two updates of the instances
-	goodbyeTime   = time.Second            // maximum time to send the last changes at a stop
+	goodbyeTime   = time.Second            // maximum wait for the next acknowledgement at a stop
 	handOverTime  = 5 * time.Second        // the same with stored events, whose owner may be restarting
 )
 
@@ -82,6 +92,9 @@ type Tracker struct {
 	unregister func()
 
 	running sync.WaitGroup // links
+
+	// walking is held for a whole [walk], which releases mu between its steps. Lock it before mu.
+	walking sync.Mutex
 
 	// mu guards the fields below. No other mutex is locked under it.
 	mu        sync.Mutex
@@ -100,6 +113,11 @@ func New(cfg Config, deps Deps) (*Tracker, error) {
 	}
 	t.core.occupancies = occupancies{grace: deps.Events.EventsGrace, now: time.Now, owner: t.core.ownerPort,
 		keys: map[occupancy.Key]*occupied{}}
+	t.core.pause = func() {
+		t.mu.Unlock()
+		runtime.Gosched()
+		t.mu.Lock()
+	}
 
 	var err error
 	t.unregister, err = t.observe(deps.Meter)
@@ -151,8 +169,18 @@ func (t *Tracker) do(change func(*core)) {
 	wait.Wake(t.wake)
 }
 
+// lockForWalk locks the core for a method that can pause.
+func (t *Tracker) lockForWalk() (unlock func()) {
+	t.walking.Lock()
+	t.mu.Lock()
+	return func() {
+		t.mu.Unlock()
+		t.walking.Unlock()
+	}
+}
+
 // Run sends presence events until ctx ends. Then it sends the last changes to the
-// presence instances, for a limited time, and closes the streams.
+// presence instances, while they respond, and closes the streams.
 func (t *Tracker) Run(ctx context.Context) error {
 	defer t.unregister()
 	defer t.running.Wait()
@@ -198,7 +226,23 @@ func (t *Tracker) show() time.Time {
 			return later
 		}
 		t.send(s)
+		t.followBacklog(s)
 	}
+}
+
+// followBacklog lets the changes of a topic merge until its clients have the last broadcast. Otherwise these
+// broadcasts could fill its backlog faster than the edge delivers them.
+func (t *Tracker) followBacklog(s topicUpdate) {
+	backlog, name := t.deps.Backlog, s.topic
+	broadcast := s.toAll || len(s.joins)+len(s.leaves) > 0
+	if !broadcast || backlog == nil || !backlog.Backlogged(name) {
+		return
+	}
+
+	t.do(func(c *core) { c.setBacklogged(name, true) })
+	backlog.AfterDeliveries(name, func() {
+		t.do(func(c *core) { c.setBacklogged(name, false) })
+	})
 }
 
 // send encodes an update once, and sends it. It takes locks of package hub.
@@ -251,10 +295,17 @@ func (t *Tracker) reconcile(ctx context.Context) {
 		}
 	}
 
+	view := ring.New(ready...)
 	t.mu.Lock()
-	t.core.adopt(ring.New(ready...))
+	changed := view.Hash() != t.core.view.Hash()
 	t.endOutdatedStreams()
 	t.mu.Unlock()
+
+	if changed {
+		unlock := t.lockForWalk()
+		t.core.adopt(view)
+		unlock()
+	}
 
 	for at, l := range t.links {
 		if !wanted[at] {
@@ -267,10 +318,11 @@ func (t *Tracker) reconcile(ctx context.Context) {
 // flush waits until all connected instances have acknowledged all changes, and the stored events
 // have reached their owners. This edge may have the only copy of them.
 func (t *Tracker) flush(ctx context.Context, check <-chan time.Time) {
-	late := time.NewTimer(goodbyeTime)
+	patience := goodbyeTime
 	if t.events().EventsHandler != "" {
-		late.Reset(handOverTime)
+		patience = handOverTime
 	}
+	late := time.NewTimer(patience)
 	defer late.Stop()
 
 	for !t.acknowledged() {
@@ -280,6 +332,7 @@ func (t *Tracker) flush(ctx context.Context, check <-chan time.Time) {
 		case <-check:
 			t.reconcile(ctx)
 		case <-t.taken:
+			late.Reset(patience)
 		}
 	}
 }
@@ -303,7 +356,10 @@ func (t *Tracker) handle(s *stream, m *meshv1.TrackResponse) error {
 		}
 		s.instance = s.id
 		s.accepted(s.id)
-		t.do(func(c *core) { c.attach(s.id, s) })
+
+		unlock := t.lockForWalk()
+		t.core.attach(s.id, s)
+		unlock()
 	}
 
 	if len(m.GetUpdates())+len(m.GetStore()) > 0 {
@@ -319,9 +375,11 @@ func (t *Tracker) handle(s *stream, m *meshv1.TrackResponse) error {
 
 	if m.GetTaken() > 0 {
 		t.mu.Lock()
-		s.taken = max(s.taken, m.GetTaken())
+		if m.GetTaken() > s.taken {
+			s.taken = m.GetTaken()
+			wait.Wake(t.taken)
+		}
 		t.mu.Unlock()
-		wait.Wake(t.taken)
 	}
 	return nil
 }

@@ -21,10 +21,10 @@ type Channel struct {
 	hub.Subscription
 
 	// Static after construction.
+	format     hub.Format // fills the word in which the subscription ends
 	session    *Session
 	Connection uint64 // the id of the socket
 	core       *protocol.Channel
-	format     hub.Format
 
 	filter *filter // nil if every broadcast passes; changed only between deliveries
 }

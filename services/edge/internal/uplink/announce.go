@@ -64,7 +64,7 @@ func (t *topicSet) remove(topic string) bool {
 }
 
 // announceAll starts an announcement to every router. The caller holds mu, and must
-// call [core.announceRest] after it has released mu.
+// call [core.continueAnnouncing].
 func (c *core) announceAll() {
 	for _, stream := range c.streams {
 		// Changes alone are enough only if the stream has already carried one complete announcement.
@@ -90,6 +90,9 @@ func (s *routerStream) beginAnnouncement() {
 	s.announcedStep = 0
 	s.waiting = nil
 }
+
+// continueAnnouncing makes one more step, and leaves any further ones to another goroutine than the stream's receiver.
+func (c *core) continueAnnouncing(fx *effects) { fx.announcing = c.announceStep() }
 
 // announceRest completes all announcements. The caller must not hold mu.
 func (c *core) announceRest() {

@@ -1,6 +1,7 @@
 package uplink
 
 import (
+	"sort"
 	"sync"
 	"time"
 
@@ -91,6 +92,8 @@ type effects struct {
 	doubt     bool      // any topic without a history may lack messages
 	doubtUpTo time.Time // the same, for messages before this time; zero for none
 
+	announcing bool // an announcement needs a call of [core.announceRest]
+
 	lostAll *lostRouters // the edge has lost its last stream to the routers of a view; nil otherwise
 }
 
@@ -106,6 +109,7 @@ type gap struct {
 type publishResult struct {
 	done        func(error)
 	err         error
+	topic       string
 	publishedUs uint64 // time of the publish, see [meshv1.Broadcast]
 }
 
@@ -116,7 +120,8 @@ type joinResult struct {
 }
 
 func (fx *effects) complete(p *publish, err error) {
-	fx.answered = append(fx.answered, publishResult{p.done, err, p.broadcast.GetPublishedUs()})
+	b := &p.broadcast
+	fx.answered = append(fx.answered, publishResult{p.done, err, b.GetTopic(), b.GetPublishedUs()})
 }
 
 func (fx *effects) confirm(topic string, err error) {
@@ -201,12 +206,13 @@ func (c *core) handleInterestAck(stream *routerStream, ack *meshv1.InterestAck, 
 // consider itself the owner, so a join first waits up to [ViewTimeout] for the views to agree.
 func (c *core) confirmJoins(stream *routerStream, fx *effects) {
 	sameView := stream.ackedView == c.adopted.hash
-	kept := stream.waiting[:0]
-	for _, sent := range stream.waiting {
+	n := sort.Search(len(stream.waiting), func(i int) bool { return stream.waiting[i].seq > stream.ackedStep })
+	acked := stream.waiting[:n]
+
+	kept := acked[:0]
+	for _, sent := range acked {
 		switch {
 		case c.pending[sent.topic] != sent.join: // removed or timed out since then
-		case sent.seq > stream.ackedStep:
-			kept = append(kept, sent)
 		case sameView || sent.join.viewTimedOut(c.now):
 			delete(c.pending, sent.topic)
 			fx.confirm(sent.topic, nil)
@@ -217,8 +223,12 @@ func (c *core) confirmJoins(stream *routerStream, fx *effects) {
 			kept = append(kept, sent)
 		}
 	}
-	clear(stream.waiting[len(kept):])
-	stream.waiting = kept
+
+	// The later joins stay in place, so that an acknowledgement costs only what it covers.
+	removed := n - len(kept)
+	copy(acked[removed:], kept)
+	clear(acked[:removed])
+	stream.waiting = stream.waiting[removed:]
 }
 
 // longestPause is the maximum time between two sweeps that counts towards timeouts.

@@ -35,7 +35,8 @@
 // can recognize a retry by its key.
 //
 // A router sends the delivery of a publish before its acknowledgement. [Uplink.FlushUntil] gives the same order to
-// broadcasts that a router has published for a handler.
+// broadcasts that a router has published for a handler. The hub can keep the deliveries of a large topic in a backlog.
+// The results of that topic's publishes then wait behind them, as do fences.
 //
 // # Lost messages
 //
@@ -60,4 +61,5 @@
 //
 // A [HistoryReader] reads the histories of topics for the hub and the sessions of an edge. It combines the reads of a
 // topic: when many clients reconnect at the same time, the owner of the topic receives only a few calls.
+// history_queue.go limits the requests in progress.
 package uplink

@@ -47,6 +47,9 @@ func (b *bench) apply() {
 		}
 		b.confirmed[c.topic] = c.err
 	}
+	if b.fx.announcing {
+		b.core.announceRest()
+	}
 	if b.fx.lost != nil {
 		b.failed = b.fx.lost
 	}

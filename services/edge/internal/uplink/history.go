@@ -8,18 +8,22 @@ import (
 
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/queue"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/hub"
 )
 
 const (
 	// HistoryTimeout is the maximum time for which a read is repeated while no router has the
-	// history.
+	// history, and for which it waits behind reads that fail.
 	HistoryTimeout = 9 * time.Second
 	// maxPage is the maximum size of the payloads of a page, in bytes.
 	maxPage = 4 << 20
 	// maxGrowing is the number of pages that may consist of several responses at the same time.
 	maxGrowing = 4
+	// maxInlineReads is the number of reads that a call completes in the goroutine of its source.
+	maxInlineReads = 256
 )
 
 // HistorySource reads a part of a history at a router.
@@ -36,9 +40,12 @@ type HistorySource interface {
 type HistoryReader struct {
 	// FailureTimeout extends [HistoryTimeout]. Set it before the first read.
 	FailureTimeout *failure.Timeout
+	// Channels returns the number of channels of the edge. It may be nil. Set it before the first read.
+	Channels func() int
 
 	source HistorySource
 	decode func(*meshv1.Broadcast) channel.Broadcast
+	queue  requestQueue
 
 	mu      sync.Mutex // guards the fields below
 	batches map[key]*batch
@@ -101,19 +108,20 @@ func (r *HistoryReader) add(k key, one read) {
 // begin calls the owner for a list of reads. The first broadcast is the earliest that any
 // of them needs.
 func (r *HistoryReader) begin(k key, reads []read) {
-	c := &historyCall{reader: r, key: k, reads: reads, began: time.Now(), page: &hub.Page{}, epoch: k.epoch, latest: k.latest}
+	c := &historyCall{reader: r, key: k, reads: reads, page: &hub.Page{}, epoch: k.epoch, latest: k.latest}
+	c.queued = r.queue.clock()
+
 	after, newest := reads[0].after, reads[0].after
-	repairs := false
 	for _, one := range reads {
 		after = min(after, one.after)
 		newest = max(newest, one.after)
-		repairs = repairs || one.repairs
+		c.repairs = c.repairs || one.repairs
 		if c.trace == nil {
 			c.trace = one.trace
 		}
 	}
 
-	if k.epoch != 0 && !repairs {
+	if k.epoch != 0 && !c.repairs {
 		c.required = &newest
 	}
 	c.next(after)
@@ -126,38 +134,92 @@ type historyCall struct {
 	reads    []read
 	required *uint64 // no read can use a history that lacks a broadcast after this offset; may be nil
 	trace    []byte
-	began    time.Time
+	repairs  bool          // the hub waits for it
+	queued   time.Duration // by the clock of the queue
+	began    time.Time     // of the first request since the last response; zero before it
 	page     *hub.Page
 	bytes    int
 	epoch    uint64 // of the next request
+	after    uint64 // of the next request
 	latest   int    // of the next request
 	growing  bool
 }
 
+// next queues the request for the broadcasts after an offset.
 func (c *historyCall) next(after uint64) {
-	req := &meshv1.ReadHistoryRequest{Topic: c.key.topic, Epoch: c.epoch, Offset: after, Latest: uint32(c.latest)} //nolint:gosec // a small number
-	if c.required != nil {
-		req.RequiredAfter = new(max(*c.required, after))
+	r, channels := c.reader, 0
+	if r.Channels != nil {
+		channels = r.Channels()
 	}
 
-	done := func(resp *meshv1.ReadHistoryResponse, err error) { c.handle(after, resp, err) }
-	c.reader.source.ReadHistory(c.trace, req, done)
+	c.after = after
+	fits := r.queue.add(c, channels)
+	if !fits {
+		go c.end(queue.RefusalError{RetryAfter: backoff.Soon()})
+		return
+	}
+	r.beginRequests()
+}
+
+// beginRequests gives the free places to the calls that wait.
+func (r *HistoryReader) beginRequests() {
+	for c := r.queue.take(); c != nil; c = r.queue.take() {
+		starved := r.queue.clock()-c.queued >= r.FailureTimeout.Extend(HistoryTimeout)
+		if starved {
+			r.queue.finished(0)
+			go c.end(channel.ErrUnavailable)
+		} else {
+			c.request()
+		}
+	}
+}
+
+func (c *historyCall) request() {
+	req := &meshv1.ReadHistoryRequest{Topic: c.key.topic, Epoch: c.epoch, Offset: c.after, Latest: uint32(c.latest)} //nolint:gosec // a small number
+	if c.required != nil {
+		req.RequiredAfter = new(max(*c.required, c.after))
+	}
+
+	r, sent := c.reader, time.Now()
+	if c.began.IsZero() {
+		c.began = sent
+	}
+	r.source.ReadHistory(c.trace, req, func(resp *meshv1.ReadHistoryResponse, err error) {
+		if err != nil {
+			go c.fail(err, time.Since(sent)) // a source can refuse immediately, while the caller holds a lock
+			return
+		}
+
+		r.queue.finished(0)
+		r.beginRequests()
+		c.handle(resp)
+	})
 }
 
 // retryInterval is the time between two calls while no router has the history.
 const retryInterval = 50 * time.Millisecond
 
-func (c *historyCall) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error) {
-	again := errors.Is(err, channel.ErrUnavailable) || errors.Is(err, channel.ErrTimeout)
-	if again && time.Since(c.began) < c.reader.FailureTimeout.Extend(HistoryTimeout) {
-		time.AfterFunc(retryInterval, func() { c.next(after) })
-		return
+// fail handles a request that has ended with an error after some time.
+func (c *historyCall) fail(err error, took time.Duration) {
+	r := c.reader
+	unanswered := errors.Is(err, channel.ErrUnavailable) || errors.Is(err, channel.ErrTimeout)
+	if !unanswered {
+		took = 0
 	}
-	if err != nil {
-		time.AfterFunc(0, func() { c.end(err) }) // a source can refuse immediately, while the caller holds a lock
-		return
-	}
+	r.queue.finished(took)
+	r.beginRequests()
 
+	// A client repeats a refused join itself, but a refused repair would end all channels of its topic.
+	again := unanswered || (c.repairs && errors.Is(err, channel.ErrOverloaded))
+	if again && time.Since(c.began) < r.FailureTimeout.Extend(HistoryTimeout) {
+		time.AfterFunc(retryInterval, func() { c.next(c.after) })
+		return
+	}
+	c.end(err)
+}
+
+func (c *historyCall) handle(resp *meshv1.ReadHistoryResponse) {
+	c.began = time.Time{}
 	last := channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}
 	interrupted := !resp.GetComplete() || last.Epoch != c.page.Last.Epoch
 	if len(c.page.Broadcasts) > 0 && interrupted {
@@ -223,6 +285,14 @@ func (c *historyCall) end(err error) {
 	if len(waiting) > 0 {
 		r.begin(c.key, waiting)
 	}
+	if len(c.reads) > maxInlineReads { // the source has the responses of other calls to pass on
+		go c.complete(err)
+	} else {
+		c.complete(err)
+	}
+}
+
+func (c *historyCall) complete(err error) {
 	for _, one := range c.reads {
 		if err != nil {
 			one.done(nil, err)

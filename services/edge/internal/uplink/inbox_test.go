@@ -85,6 +85,7 @@ func TestDeliveriesArriveAfterTheirTopicMoved(t *testing.T) {
 		t.Fatal("the topic did not move")
 	}
 	stream("b", 1, &meshv1.Broadcast{Topic: topic})
+	u.running.Wait()
 	if len(h.got) != 1 || h.failed {
 		t.Errorf("got %v, failed: %v", h.got, h.failed)
 	}

@@ -212,6 +212,10 @@ func (r *receiver) checkLapse(m *meshv1.AttachResponse) {
 		return
 	}
 
+	// A suspension visits every client, and reports its own steps to the watchdog.
+	r.watch.End()
+	defer r.watch.Begin()
+
 	u, now := r.link.uplink, time.Now()
 	u.lapses.handling.Lock()
 	defer u.lapses.handling.Unlock()

@@ -15,6 +15,7 @@ import (
 	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/grpccall"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/pump"
 	"github.com/skein-mesh/skein/internal/tally"
 	"github.com/skein-mesh/skein/pkg/queue"
@@ -123,10 +124,10 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	l.stream.Store(stream)
 	callCtx, cancelCalls := context.WithCancel(ctx)
 	defer cancelCalls()
-	r := &receiver{link: l, stream: stream, accepted: accepted}
 
 	watch := l.uplink.deps.Watchdog.Add("delivers broadcasts")
 	defer l.uplink.deps.Watchdog.Remove(watch)
+	r := &receiver{link: l, stream: stream, accepted: accepted, watch: watch}
 
 	first := &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)}
 	newAbsent := func() []*meshv1.AbsentRouter { return nil }
@@ -173,6 +174,7 @@ type receiver struct {
 	link             *link
 	stream           *routerStream
 	accepted         pump.Accepted
+	watch            *proc.Loop       // each delivery and each confirmed topic is a step
 	next             *meshv1.Position // of the next delivery; nil until the router has sent a position
 	unconfirmedBytes int              // of the deliveries since deliver last queued a confirmation
 	rounds           uint64           // the router's count of them in its last report
@@ -231,7 +233,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		c.handleInterestAck(r.stream, ack, &r.fx)
 	}
 	if n := m.GetFence(); n != 0 {
-		r.stream.push(item{fenced: n, size: fixedSize})
+		r.link.local.AfterAllDeliveries(time.Time{}, func() { r.stream.push(item{fenced: n, size: fixedSize}) })
 	}
 
 	for _, call := range m.GetCalls() {
@@ -241,7 +243,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		r.stream.calls.begin(ctx, call)
 	}
 
-	u.apply(&r.fx, r.link.local)
+	u.apply(&r.fx, r.link.local, r.watch)
 	return nil
 }
 
@@ -290,7 +292,7 @@ func (r *receiver) end(err error) {
 	if closedByPeer(err) {
 		u.core.notePortClosed(r.link.id)
 	}
-	u.apply(&r.fx, r.link.local)
+	u.apply(&r.fx, r.link.local, nil)
 }
 
 // closedByPeer reports whether the other machine has refused or closed a connection, which it does not do for a
@@ -315,7 +317,13 @@ func (r *receiver) begin(next *meshv1.Position) {
 // deliver sends deliveries to the subscribers and confirms them to the router. After a
 // broken stream, old deliveries can arrive after newer messages from another router.
 func (r *receiver) deliver(deliveries []*meshv1.Broadcast) {
-	handle := func(b *meshv1.Broadcast) { r.link.uplink.deliver(r.link.local, b) }
+	handle := func(b *meshv1.Broadcast) {
+		r.link.uplink.deliver(r.link.local, b)
+		for waited := true; waited; {
+			r.watch.Begin()
+			waited = r.link.local.AwaitRoom(b.GetTopic())
+		}
+	}
 	r.stream.inbox.take(r.next, deliveries, handle)
 	r.stream.received.Store(r.next.GetNumber() - 1)
 
@@ -326,15 +334,15 @@ func (r *receiver) deliver(deliveries []*meshv1.Broadcast) {
 	if r.unconfirmedBytes >= queue.ProgressStep {
 		r.unconfirmedBytes = 0
 		r.stream.push(item{size: fixedSize})
-		r.awaitWriters()
+		r.link.uplink.AwaitWriters()
 	}
 }
 
-// awaitWriters applies backpressure while the edge cannot write to its clients fast enough. Further deliveries stay
-// at the router, which can reject publishes, whereas full send queues could only close sockets. The wait ends before
-// the stream times out.
-func (r *receiver) awaitWriters() {
-	behind := r.link.uplink.deps.Behind
+// AwaitWriters applies backpressure while the edge cannot write to its clients fast enough. Further deliveries stay
+// at the router, which can reject publishes, whereas full send queues could only close sockets. The wait is limited,
+// so that the router still sees progress.
+func (u *Uplink) AwaitWriters() {
+	behind := u.deps.Behind
 	began := time.Now()
 	for behind != nil && behind() && time.Since(began) < pump.HeartbeatInterval {
 		<-time.After(time.Millisecond)

@@ -89,7 +89,8 @@ type Overrides interface {
 	Learn(o *fleetv1.Overrides, now time.Time)
 }
 
-// Local receives the results of an uplink. Its methods must not block.
+// Local receives the results of an uplink. Only AwaitRoom may wait. Fail, Interrupt and Doubt visit all topics,
+// so each of their calls has its own goroutine.
 type Local interface {
 	// Confirm reports the result of [Uplink.Subscribe] to the waiting subscribers of a
 	// topic.
@@ -97,6 +98,15 @@ type Local interface {
 	// Deliver sends a broadcast to the subscribers of its topic and returns their
 	// number.
 	Deliver(b channel.Broadcast) (subscribers int)
+	// AwaitRoom waits for progress if too many broadcasts of a topic have yet to reach their subscribers, and reports
+	// whether it did.
+	AwaitRoom(topic string) (waited bool)
+	// Backlogged reports whether any broadcast of a topic has yet to reach its subscribers.
+	Backlogged(topic string) bool
+	// AfterDeliveries calls done when the broadcasts of a topic so far have reached them.
+	AfterDeliveries(topic string, done func())
+	// AfterAllDeliveries does that for all topics with a broadcast since a time.
+	AfterAllDeliveries(since time.Time, done func())
 	// Fail ends the subscriptions of all matching topics, because their owner is unreachable.
 	Fail(match func(topic string) bool)
 	// Interrupt reports that messages of all matching topics may be lost, although later ones arrive.
@@ -117,7 +127,7 @@ type Uplink struct {
 	absences absences
 	rounds   rounds
 	lapses   *lapses
-	running  sync.WaitGroup // the goroutines of links and probes
+	running  sync.WaitGroup // the goroutines of links and probes, and those that visit all topics
 }
 
 // New returns an uplink. It connects in [Uplink.Run].
@@ -141,8 +151,8 @@ func (u *Uplink) Unsubscribe(topic string) { u.core.unsubscribe(topic) }
 
 // Publish sends b to the owner of its topic. done is called once. Its error is nil if
 // the owner has accepted b, and [channel.ErrUnavailable] or [channel.ErrOverloaded] if
-// subscribers may not receive b. done is called at the latest after [OwnerTimeout] and
-// one [SweepInterval].
+// subscribers may not receive b. The result is known at the latest after [OwnerTimeout] and
+// one [SweepInterval], and follows the broadcasts of its topic that the edge has received by then.
 func (u *Uplink) Publish(b channel.Broadcast, done func(error)) {
 	u.counters.published.Add(1)
 	if err := u.core.publish(b, done); err != nil {
@@ -222,18 +232,18 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 			u.deps.Limits.ReachedInTotal(steps.UplinkQueue, uint64(max(u.counters.overloaded.Load(), 0)))
 			// The time in the tick can be from before a pause of the process, and would hide that pause.
 			u.core.sweep(time.Now(), &fx)
-			u.apply(&fx, local)
+			u.apply(&fx, local, nil)
 
 			roundIsDue := u.rounds.take(time.Now())
 			if roundIsDue {
 				u.deps.Log.Warn("an absent router may have accepted messages, so clients of topics without a history rejoin")
-				local.Doubt()
+				u.running.Go(local.Doubt)
 			}
 		}
 	}
 
 	u.core.close(&fx)
-	u.apply(&fx, local)
+	u.apply(&fx, local, nil)
 
 	tick.Reset(stopPollInterval)
 	deadline := time.Now().Add(stopTimeout)
@@ -251,30 +261,37 @@ const (
 
 const missedMessages = "The edge may have missed messages, so clients of topics without a history had to rejoin."
 
-// apply applies and clears fx. The core's lock must not be held.
-func (u *Uplink) apply(fx *effects, local Local) {
-	for _, result := range fx.answered {
+// apply applies and clears fx. The core's lock must not be held. watch is the loop of the caller, or nil.
+func (u *Uplink) apply(fx *effects, local Local, watch *proc.Loop) {
+	for i := range fx.answered {
+		result := &fx.answered[i]
 		u.counters.recordPublish(result.err, result.publishedUs)
-		result.done(result.err)
+		result.report(local)
 	}
 	for _, done := range fx.flushed {
 		done()
 	}
 	for _, result := range fx.confirmed {
+		watch.Begin()
 		local.Confirm(result.topic, result.err)
 	}
-	if fx.lost != nil {
+
+	// Work for all topics would hold up deliveries here, or the next sweep, which would take that for a pause.
+	if fx.announcing {
+		u.running.Go(u.core.announceRest)
+	}
+	if lost := fx.lost; lost != nil {
 		u.deps.Log.Warn("topic owner was unreachable, closing channels",
 			"cause", fmt.Sprint("no stream to it for ", OwnerTimeout))
 		u.deps.Pauses.Blame(missedMessages)
-		local.Fail(fx.lost)
+		u.running.Go(func() { local.Fail(lost) })
 	}
 	for _, g := range fx.gaps {
 		u.deps.Log.Warn("messages may be missing, so clients rejoin unless a history has them", "cause", g.why)
 		if !g.crashed {
 			u.deps.Pauses.Blame(missedMessages)
 		}
-		local.Interrupt(g.match, g.ended, g.crashed)
+		u.running.Go(func() { local.Interrupt(g.match, g.ended, g.crashed) })
 	}
 	if fx.lostAll != nil {
 		u.absences.lostAll(*fx.lostAll, time.Now())
@@ -294,11 +311,23 @@ func (u *Uplink) apply(fx *effects, local Local) {
 	fx.answered = fx.answered[:0]
 	fx.flushed = fx.flushed[:0]
 	fx.confirmed = fx.confirmed[:0]
+	fx.announcing = false
 	fx.lost = nil
 	fx.lostAll = nil
 	fx.gaps = nil
 	fx.doubt = false
 	fx.doubtUpTo = time.Time{}
+}
+
+// report passes the result on behind the deliveries of its topic, so that a client receives its own broadcast first.
+func (r *publishResult) report(local Local) {
+	if !local.Backlogged(r.topic) {
+		r.done(r.err)
+		return
+	}
+
+	done, err := r.done, r.err
+	local.AfterDeliveries(r.topic, func() { done(err) })
 }
 
 // overrides returns what the edge knows of the operators' decisions, or nil.

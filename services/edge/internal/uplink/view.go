@@ -82,9 +82,9 @@ func (c *core) isOutdated(stream *routerStream) bool {
 // between the hello and the first view.
 func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effects) bool {
 	next := decodeView(message)
-	defer c.announceRest() // after the lock is free
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	defer c.continueAnnouncing(fx)
 
 	first := stream.view == nil
 	if first && c.isOutdated(stream) {
@@ -134,9 +134,9 @@ func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effect
 
 // detach removes a stream that has ended. The stream may never have been attached.
 func (c *core) detach(stream *routerStream, fx *effects) {
-	defer c.announceRest() // after the lock is free
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	defer c.continueAnnouncing(fx)
 
 	if stream.inbox != nil && !stream.bootstrap {
 		stream.inbox.openStreams--

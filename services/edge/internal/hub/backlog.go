@@ -1,0 +1,250 @@
+package hub
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/queue"
+)
+
+// stepSize is the number of subscribers or topics that the hub visits before it releases the lock of their shard.
+const stepSize = 1024
+
+// A backlog is full above a size that grows with its topic. That bounds the memory of all backlogs by the
+// subscribers, and leaves the most room where a broadcast takes longest.
+const (
+	backlogBytesPerSubscriber = 32
+	minBacklogBytes           = 64 << 10
+)
+
+// backlog has the work of a topic that takes more than one step. Its own goroutine does that work, so that a large
+// topic does not delay the other topics of its router or shard. While a topic has a backlog, all work for its
+// subscribers goes through it, which keeps the order. It is guarded by the mutex of the shard.
+type backlog struct {
+	passes   []*pass       // the first one is in progress, and stays until its done has returned
+	bytes    int           // memory of the passes
+	arrived  time.Time     // when the latest broadcast was added
+	progress chan struct{} // is closed and replaced after each pass
+}
+
+// pass visits the subscribers that a topic had when the pass was added, unless they have left since.
+//
+// It goes from the last member to the first. A leave only moves a member towards the front, so none is skipped. A
+// member that is met twice, or has joined later, waits for a pass with another number.
+type pass struct {
+	visit  func(Subscriber) // runs under the lock; nil to visit nobody
+	finish func()           // runs under the lock after the last visit; may be nil
+	done   func()           // runs after that, without the lock; may be nil
+	bytes  int              // of its payload
+
+	number uint32
+	left   int // all members that it has yet to visit have a lower index
+}
+
+// fitsOneStep reports whether the caller may visit all subscribers itself.
+func (t *topic) fitsOneStep() bool { return t.backlog == nil && len(t.members) <= stepSize }
+
+// each makes a pass over the subscribers of a topic: at once if it can, and otherwise behind the backlog.
+func (h *Hub) each(sh *shard, t *topic, p pass) {
+	if !t.fitsOneStep() {
+		h.enqueue(sh, t, p)
+		return
+	}
+
+	for i := len(t.members) - 1; i >= 0; i-- {
+		p.visit(t.members[i])
+	}
+	if p.finish != nil {
+		p.finish()
+	}
+}
+
+func (h *Hub) enqueue(sh *shard, t *topic, p pass) {
+	if p.visit != nil {
+		p.number, p.left = t.passes, len(t.members)
+		t.passes++
+	}
+
+	h.beginBacklog(sh, t)
+	t.backlog.passes = append(t.backlog.passes, &p)
+	t.backlog.bytes += heldOverhead + p.bytes
+}
+
+// beginBacklog gives a topic a backlog, unless it has one.
+func (h *Hub) beginBacklog(sh *shard, t *topic) {
+	if t.backlog != nil {
+		return
+	}
+
+	t.backlog = &backlog{progress: make(chan struct{})}
+	sh.backlogged[t] = struct{}{}
+	h.counts.backlogs.Add(1)
+	go h.workOff(sh, t)
+}
+
+// workOff makes the passes of a backlog until it is empty.
+func (h *Hub) workOff(sh *shard, t *topic) {
+	unpaced := 0 // bytes
+	for p := h.nextPass(sh, t, nil); p != nil; p = h.nextPass(sh, t, p) {
+		for more := true; more; {
+			more = step(sh, t, p)
+			h.later.run()
+		}
+		if p.done != nil {
+			p.done()
+		}
+
+		unpaced += p.bytes
+		if unpaced >= queue.ProgressStep && h.AwaitWriters != nil {
+			unpaced = 0
+			h.AwaitWriters()
+		}
+	}
+}
+
+// nextPass removes the completed pass, which may be nil, and returns the next one. Without one, it ends the backlog.
+func (h *Hub) nextPass(sh *shard, t *topic, completed *pass) *pass {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+
+	b := t.backlog
+	if completed != nil {
+		b.passes[0] = nil
+		b.passes = b.passes[1:]
+		b.bytes -= heldOverhead + completed.bytes
+	}
+	close(b.progress)
+
+	if len(b.passes) == 0 {
+		t.backlog = nil
+		delete(sh.backlogged, t)
+		h.counts.backlogs.Add(-1)
+		return nil
+	}
+	b.progress = make(chan struct{})
+	return b.passes[0]
+}
+
+// step continues a pass, and reports whether members are left.
+func step(sh *shard, t *topic, p *pass) (more bool) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+
+	p.left = min(p.left, len(t.members))
+	for range min(p.left, stepSize) {
+		p.left--
+		s := t.members[p.left]
+		if state := s.subscription(); state.nextPass == p.number {
+			state.nextPass++
+			p.visit(s)
+		}
+	}
+
+	if p.left == 0 && p.finish != nil {
+		p.finish()
+	}
+	return p.left > 0
+}
+
+// Backlogged reports whether the subscribers of a topic have yet to receive something that the hub has accepted.
+func (h *Hub) Backlogged(name string) bool {
+	if h.counts.backlogs.Load() == 0 {
+		return false
+	}
+
+	sh := h.shard(name)
+	sh.mu.RLock()
+	defer sh.mu.RUnlock()
+	t := sh.topics[name]
+	return t != nil && t.backlog != nil
+}
+
+// AwaitRoom returns false unless the backlog of a topic is full. Otherwise it waits until the backlog has become
+// shorter, and returns true. The source of a topic's broadcasts must repeat the call until it returns false.
+func (h *Hub) AwaitRoom(name string) (waited bool) {
+	if h.counts.backlogs.Load() == 0 {
+		return false
+	}
+
+	progress := h.shard(name).progressIfFull(name)
+	if progress == nil {
+		return false
+	}
+	<-progress
+	return true
+}
+
+func (sh *shard) progressIfFull(name string) <-chan struct{} {
+	sh.mu.RLock()
+	defer sh.mu.RUnlock()
+
+	t := sh.topics[name]
+	if t == nil || t.backlog == nil {
+		return nil
+	}
+
+	limit := max(backlogBytesPerSubscriber*len(t.members), minBacklogBytes)
+	if t.backlog.bytes <= limit {
+		return nil
+	}
+	return t.backlog.progress
+}
+
+// AfterDeliveries calls done when the subscribers of a topic have the broadcasts that the hub has accepted so far. The
+// calls for one topic keep their order. done runs without a lock, possibly before AfterDeliveries returns.
+func (h *Hub) AfterDeliveries(name string, done func()) {
+	sh := h.shard(name)
+	sh.mu.Lock()
+	t := sh.topics[name]
+	waits := t != nil && t.backlog != nil
+	if waits {
+		h.enqueue(sh, t, pass{done: done})
+	}
+	sh.mu.Unlock()
+
+	if !waits {
+		done()
+	}
+}
+
+// AfterAllDeliveries is [Hub.AfterDeliveries] for all topics of which the hub has accepted a broadcast since a time.
+func (h *Hub) AfterAllDeliveries(since time.Time, done func()) {
+	if h.counts.backlogs.Load() == 0 {
+		done()
+		return
+	}
+
+	var awaited atomic.Int64
+	reached := func() {
+		if awaited.Add(-1) == 0 {
+			done()
+		}
+	}
+
+	awaited.Add(1) // for this search
+	for i := range h.shards {
+		sh := &h.shards[i]
+		sh.mu.Lock()
+		for t := range sh.backlogged {
+			if !t.backlog.arrived.Before(since) {
+				awaited.Add(1)
+				h.enqueue(sh, t, pass{done: reached})
+			}
+		}
+		sh.mu.Unlock()
+	}
+	reached()
+}
+
+// backlogBytes returns the size of all backlogs.
+func (h *Hub) backlogBytes() (bytes int) {
+	for i := range h.shards {
+		sh := &h.shards[i]
+		sh.mu.RLock()
+		for t := range sh.backlogged {
+			bytes += t.backlog.bytes
+		}
+		sh.mu.RUnlock()
+	}
+	return bytes
+}

@@ -1,0 +1,157 @@
+package uplink_test
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/testkit"
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/internal/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/uplink"
+)
+
+// distant is a source that needs time for each response.
+type distant struct {
+	respond func(topic string) (time.Duration, error)
+
+	mu            sync.Mutex
+	running, peak int
+}
+
+// ReadHistory implements [uplink.HistorySource].
+func (d *distant) ReadHistory(_ []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error)) {
+	d.count(1)
+	takes, err := d.respond(req.GetTopic())
+	time.AfterFunc(takes, func() {
+		d.count(-1)
+		done(&meshv1.ReadHistoryResponse{Epoch: 1, Offset: 1, Complete: true}, err)
+	})
+}
+
+func (d *distant) count(change int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.running += change
+	d.peak = max(d.peak, d.running)
+}
+
+// crowd counts the results of many reads.
+type crowd struct {
+	sync.WaitGroup
+
+	failed atomic.Int64
+}
+
+func (c *crowd) result() func(*hub.Page, error) {
+	c.Add(1)
+	return func(_ *hub.Page, err error) {
+		if err != nil {
+			c.failed.Add(1)
+		}
+		c.Done()
+	}
+}
+
+func healthy(string) (time.Duration, error) { return 100 * time.Millisecond, nil }
+
+func TestEveryTopicIsRepairedWhileItsOwnerResponds(t *testing.T) {
+	for _, size := range []int{4_000, 40_000} {
+		testkit.Bubble(t, func(t *testing.T) {
+			source := &distant{respond: healthy}
+			r := uplink.NewHistoryReader(source, decode)
+			var repairs, join crowd
+			for i := range size {
+				r.Read(fmt.Sprint(i), at(1), repairs.result())
+			}
+
+			began := time.Now()
+			r.ReadForClient(nil, "other", at(1), 0, join.result())
+			join.Wait()
+			if took := time.Since(began); took > 200*time.Millisecond {
+				t.Errorf("a join took %s behind %d repairs, want two round trips", took, size)
+			}
+
+			repairs.Wait()
+			if repairs.failed.Load() != 0 || source.peak != 64 {
+				t.Errorf("%d of %d repairs failed, with %d requests at once, want 0 and 64",
+					repairs.failed.Load(), size, source.peak)
+			}
+		})
+	}
+}
+
+func TestRepairsFailInTimeHoweverManyWait(t *testing.T) {
+	for _, takes := range []time.Duration{10 * time.Millisecond, 6 * time.Second} {
+		for _, size := range []int{1_000, 10_000} {
+			testkit.Bubble(t, func(t *testing.T) {
+				source := &distant{respond: func(string) (time.Duration, error) { return takes, channel.ErrTimeout }}
+				r := uplink.NewHistoryReader(source, decode)
+				var repairs crowd
+				began := time.Now()
+				for i := range size {
+					r.Read(fmt.Sprint(i), at(1), repairs.result())
+				}
+
+				repairs.Wait()
+				latest := uplink.HistoryTimeout + 2*takes + 100*time.Millisecond
+				if took := time.Since(began); took < uplink.HistoryTimeout || took > latest {
+					t.Errorf("%d repairs failed after %s, want %s to %s", size, took, uplink.HistoryTimeout, latest)
+				}
+			})
+		}
+	}
+}
+
+func TestWaitingReadsOfClientsAreBoundedByTheChannels(t *testing.T) {
+	const reads = 60_000
+	for channels, want := range map[int]int64{10_000: reads - 10_000 - 1<<14 - 64, reads: 0} {
+		testkit.Bubble(t, func(t *testing.T) {
+			r := uplink.NewHistoryReader(&distant{respond: healthy}, decode)
+			r.Channels = func() int { return channels }
+			var joins crowd
+			for i := range reads {
+				result := joins.result()
+				r.ReadForClient(nil, fmt.Sprint(i), at(1), 0, func(p *hub.Page, err error) {
+					if err != nil && !errors.Is(err, channel.ErrOverloaded) {
+						t.Errorf("got %v, want overloaded", err)
+					}
+					result(p, err)
+				})
+			}
+
+			joins.Wait()
+			if got := joins.failed.Load(); got != want {
+				t.Errorf("with %d channels, %d reads were refused, want %d", channels, got, want)
+			}
+		})
+	}
+}
+
+func TestResponseDoesNotWaitForACrowd(t *testing.T) {
+	for _, size := range []int{1_000, 10_000} {
+		testkit.Bubble(t, func(t *testing.T) {
+			o := &owner{last: 1, oldest: 1, page: 1}
+			r := uplink.NewHistoryReader(o, decode)
+			var joins sync.WaitGroup
+			joins.Add(size)
+			for range size {
+				r.ReadForClient(nil, "t", at(1), 0, func(*hub.Page, error) {
+					time.Sleep(time.Millisecond) // virtual time
+					joins.Done()
+				})
+			}
+
+			began := time.Now()
+			o.respond()
+			if took := time.Since(began); took != time.Millisecond {
+				t.Errorf("the source has waited %s for %d joins, want the time of the first", took, size)
+			}
+			joins.Wait()
+		})
+	}
+}
