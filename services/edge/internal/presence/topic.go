@@ -36,7 +36,7 @@ type topic struct {
 	counts        bool                         // clients receive only the number
 	blank         bool                         // all clients must empty their lists
 	restate       bool                         // all clients must receive a state
-	backlogged    bool                         // the last broadcast has yet to reach all clients, so further changes merge
+	backlogged    bool                         // the last broadcast is still on its way, so changes merge
 	recount       bool                         // the number has changed
 	joins         []*listedPresence            // since the last diff; some may have left
 	leaves        []*listedPresence
