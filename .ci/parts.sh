@@ -6,7 +6,7 @@ gate=(lint scenarios redis messages upgrade browser heavy)
 
 check=(test lint e2e fleet manual clients race deploy cluster arm64 compose package images release cost)
 rest=("${check[@]:1}")
-prerelease=("${check[@]}" vuln)
+prerelease=("${check[@]}" vuln scale)
 nightly=("${check[@]}" mistakes fuzz seeds newest vuln)
 weekly=(kube)
 
@@ -18,7 +18,7 @@ beside_guest=(images release)
 
 # Nothing runs beside these parts, because they measure, or their emulators and containers need the whole machine.
 # The part newest replaces packages that the others use.
-alone=(arm64 compose cost kube newest)
+alone=(arm64 compose cost kube newest scale)
 
 # Only the part seeds draws a new seed.
 export RAPID_SEED=1
@@ -262,6 +262,8 @@ part_package() { suite ./tests/debian; }
 part_release() { suite ./tests/release; }
 
 part_cost() { quietly .ci/bench cost; }
+
+part_scale() { quietly .ci/bench scale; }
 
 part_mistakes() { quietly .ci/mistakes; }
 

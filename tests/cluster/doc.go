@@ -29,6 +29,8 @@
 //
 //	go test -v -run LargeFleet -edges 100 -routers 20
 //
+// planned_size_test.go has the fleets of `.ci/bench scale`, which run in real time.
+//
 // A seed selects the faults, but not the schedule of goroutines. To repeat a failure:
 //
 //	go test -run Continuity -first-fault SEED -faults 1 -count 20 -failfast -events
