@@ -2,5 +2,5 @@
 // [Log] records log lines for tests that read them concurrently.
 //
 // [CompareCPU], [CPUAtMost] and [Allocated] measure work. Benchmarks and fuzz targets use them to bound the work that a
-// client can cause with each byte.
+// client can cause with each byte. A [Meter] finds the longest step of an event that concerns all topics or users.
 package testkit

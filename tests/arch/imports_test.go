@@ -10,7 +10,7 @@ import (
 // in virtual time. This rule does not apply to their tests.
 var pure = []string{
 	"cmd/skein/internal/sequence/",
-	"internal/follow/", "internal/namespace/", "internal/occupancy/", "internal/turns/",
+	"internal/follow/", "internal/namespace/", "internal/occupancy/", "internal/stepwise/", "internal/turns/",
 	"pkg/channel/", "pkg/grant/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
 	"services/edge/internal/backlog/", "services/edge/internal/dialect/", "services/edge/internal/gate/",
 	"services/edge/internal/hints/", "services/edge/internal/hub/", "services/edge/internal/latency/",
