@@ -127,6 +127,11 @@ func (c Config) storeName() string {
 func (r *Router) awaitHistories(ctx context.Context) {
 	for r.stateInView() == meshv1.State_STATE_LEAVING {
 		s := r.exchange.Stats()
+		if s.Histories > 0 && s.Routers == 0 {
+			r.deps.Telemetry.Log.InfoContext(ctx, "discarding the histories in memory, because no other router is ready",
+				"histories", s.Histories)
+		}
+
 		nothingToHandOver := s.Histories == 0 || s.Routers == 0
 		if nothingToHandOver || !wait.Sleep(ctx, step) {
 			return

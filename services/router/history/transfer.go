@@ -15,6 +15,9 @@ const (
 	maxPartEntries = 1000
 )
 
+// Len returns the number of entries that [Log.Parts] sends: broadcasts, and keys of expired ones.
+func (l *Log) Len() int { return len(l.entries) - l.head }
+
 // Parts returns the log as messages for another router.
 func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 	part := func() *meshv1.HistoryPart {

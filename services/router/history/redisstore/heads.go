@@ -1,10 +1,10 @@
 package redisstore
 
 import (
-	"maps"
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/services/router/history"
 )
@@ -31,12 +31,34 @@ type moment struct {
 // After a failover, a history continues if the new server has the remembered head. That proves it complete only if this
 // router has owned the topic without a break since before the call that returned the head. So a call takes the entry of
 // its topic when it begins, and stores its result in that entry. If the topic moves meanwhile, or has moved before, the
-// entry is not in the maps, and nobody reads the result.
+// entry is replaced or not in the maps, and nobody reads the result.
 type heads struct {
 	mu             sync.Mutex // guards the fields below, and the entries
-	recent, older  map[string]*knownHead
+	recent, older  map[string]headEntry
 	rotatedAt      time.Time               // when recent began
 	ownedElsewhere func(topic string) bool // reports whether another router owns a topic; nil if none does
+
+	moves stepwise.Journal[func(topic string) bool] // each value of ownedElsewhere
+}
+
+// headEntry has a head, and the calls of [Store.Forget] that it has not seen.
+type headEntry struct {
+	known *knownHead
+	moves stepwise.Cursor[func(topic string) bool]
+}
+
+// valid reports whether e exists, and its topic has stayed here.
+func (e headEntry) valid(topic string) bool {
+	if e.known == nil {
+		return false
+	}
+
+	for moved, ok := e.moves.Next(); ok; moved, ok = e.moves.Next() {
+		if moved(topic) {
+			return false
+		}
+	}
+	return true
 }
 
 // entryFor finds or creates the entry of a topic. It returns the entry for [heads.set], and a copy of its content,
@@ -46,23 +68,28 @@ func (h *heads) entryFor(topic string) (*knownHead, knownHead) {
 	defer h.mu.Unlock()
 
 	if h.recent == nil || time.Since(h.rotatedAt) > history.PositionTTL {
-		h.older, h.recent = h.recent, map[string]*knownHead{}
+		h.older, h.recent = h.recent, map[string]headEntry{}
 		h.rotatedAt = time.Now()
 	}
 
-	entry := h.recent[topic]
-	if entry != nil {
-		return entry, *entry
+	entry, isRecent := h.recent[topic]
+	if !isRecent {
+		entry = h.older[topic]
 	}
 
-	entry = h.older[topic]
-	if entry == nil {
-		entry = &knownHead{}
+	end := h.moves.End()
+	if isRecent && entry.moves == end {
+		return entry.known, *entry.known
+	}
+
+	known := entry.known
+	if !entry.valid(topic) {
+		known = &knownHead{}
 	}
 	if h.ownedElsewhere == nil || !h.ownedElsewhere(topic) {
-		h.recent[topic] = entry
+		h.recent[topic] = headEntry{known, end}
 	}
-	return entry, *entry
+	return known, *known
 }
 
 // set stores k in an entry. If before is not nil, it does so only if the entry still has that head, so that a slow read
@@ -75,7 +102,7 @@ func (h *heads) set(entry *knownHead, k knownHead, before *knownHead) {
 	}
 }
 
-// Forget deletes the latest positions of topics that another router continues. They would be a false proof after a
+// Forget discards the latest positions of topics that another router continues. They would be a false proof after a
 // failover. Until Forget is called again, the store keeps no positions of these topics.
 func (s *Store) Forget(match func(topic string) bool) {
 	h := &s.heads
@@ -83,7 +110,5 @@ func (s *Store) Forget(match func(topic string) bool) {
 	defer h.mu.Unlock()
 
 	h.ownedElsewhere = match
-	for _, m := range []map[string]*knownHead{h.recent, h.older} {
-		maps.DeleteFunc(m, func(topic string, _ *knownHead) bool { return match(topic) })
-	}
+	h.moves.Add(match)
 }

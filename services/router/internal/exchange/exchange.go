@@ -224,20 +224,11 @@ func (x *Exchange) commit() (waits bool) {
 	return waits
 }
 
-// inSteps calls step until it returns false. Other calls can use the exchange in between.
-func (x *Exchange) inSteps(step func() (more bool)) {
-	for more := true; more; {
-		x.mu.Lock()
-		more = step()
-		x.mu.Unlock()
-	}
-}
-
 // NeedsTick delivers when [Exchange.Tick] must be called every [TickInterval].
 func (x *Exchange) NeedsTick() <-chan struct{} { return x.needsTick }
 
-// Tick handles all timeouts. If it returns true, call it again after [TickInterval],
-// otherwise after [IdleInterval].
+// Tick handles all timeouts, and takes the next step of the work that package stepwise divides. If it returns
+// true, call it again after [TickInterval], otherwise after [IdleInterval].
 func (x *Exchange) Tick() bool {
 	x.begin()
 	now := x.opts.Now()
@@ -247,8 +238,9 @@ func (x *Exchange) Tick() bool {
 	logsWait := x.logs.Tick(now)
 	waits := x.commit()
 
-	x.inSteps(x.logs.Announce)
-	return waits || edgesWait || logsWait
+	var headsWait bool
+	x.exclusively(func() { headsWait = x.logs.Announce() })
+	return waits || edgesWait || logsWait || headsWait
 }
 
 // wake requests calls of Tick.

@@ -117,14 +117,14 @@ func TestTopicsAreListedInOrderAndBounded(t *testing.T) {
 func TestSweepLeavesNoRow(t *testing.T) {
 	b := newBench(t)
 	var many []string
-	for i := range 5000 {
+	for i := range 10_000 { // more than one step sweeps
 		many = append(many, fmt.Sprint("room:", i))
 	}
 	first, _ := b.attach("a")
 	second, _ := b.attach("b")
 	b.announce(first, many...)
 	b.announce(second, many...)
-	if n := b.Stats().EdgeInterests; n != 10000 {
+	if n := b.Stats().EdgeInterests; n != 20_000 {
 		t.Errorf("%d interest entries", n)
 	}
 	b.lose(first)

@@ -6,3 +6,10 @@ func (x *Exchange) Detach(e *Edge) {
 	defer x.commit()
 	x.audience.Edges.Detach(e.edge)
 }
+
+// EndCursors does what a round does to the histories.
+func (x *Exchange) EndCursors() {
+	x.begin()
+	defer x.commit()
+	x.logs.Doubt()
+}

@@ -45,7 +45,7 @@ type Stats struct {
 	Drops         [Drops]uint64
 
 	Epochs        uint64 // number of histories that began
-	LostHistories uint64 // histories that were deleted, because no other router accepted them in time
+	LostHistories uint64 // histories that were discarded, so that their subscribers refetch
 	Evicted       uint64 // messages that were removed early, because the histories reached their memory limit
 
 	Routers       int // ready routers in the view

@@ -85,7 +85,7 @@ func (a Audience) Topics(group int) []string {
 // Interrupt ends the subscriptions of backends that may miss messages of a group, unless the log of
 // their topic has these messages.
 func (a Audience) Interrupt(group int, logged func(topic string) bool) {
-	a.Backends.reportPossibleLoss(group, logged, a.Backends.interrupt)
+	a.Backends.inGroup(group, reportPossibleLoss(logged, a.Backends.interrupt))
 
 	missed := map[string]bool{}
 	a.Routers.inGroup(group, func(f Filter, r *router) {

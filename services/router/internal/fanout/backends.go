@@ -226,21 +226,24 @@ func (bs *Backends) Doubt(logged func(topic string) bool, cause string) {
 		}
 	}
 
-	for group := range bs.topics {
-		bs.reportPossibleLoss(group, logged, interrupt)
+	report := reportPossibleLoss(logged, interrupt)
+	visit(bs.prefixes, true, report)
+	for _, table := range &bs.topics {
+		visit(table, false, report)
 	}
 }
 
-func (bs *Backends) reportPossibleLoss(
-	group int, logged func(topic string) bool, interrupt func(Filter, *Subscription),
-) {
-	bs.inGroup(group, func(f Filter, s *Subscription) {
+// reportPossibleLoss returns a function that lets a subscription read its log, or else interrupts it.
+func reportPossibleLoss(
+	logged func(topic string) bool, interrupt func(Filter, *Subscription),
+) func(Filter, *Subscription) {
+	return func(f Filter, s *Subscription) {
 		if !f.Prefix && logged(f.Name) {
 			s.sink.Announce(f.Name, channel.Position{})
 		} else {
 			interrupt(f, s)
 		}
-	})
+	}
 }
 
 func (bs *Backends) interrupt(_ Filter, s *Subscription) {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/skein-mesh/skein/internal/ordered"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -122,8 +123,7 @@ func (in *Interests) edit(group int, topic string, change func([]*announcement) 
 type Interests struct {
 	groups  [ring.Groups]entries
 	order   [ring.Groups]ordered.Keys // of the topics in groups
-	unswept int                       // number of groups that may have outdated entries
-	cursor  int                       // the first of them
+	unswept stepwise.Groups           // those that may have outdated entries
 }
 
 // Add adds the interest of e in a topic. It returns false if e has no announcement.
@@ -202,21 +202,22 @@ func (in *Interests) Len(group int) int { return len(in.groups[group]) }
 // replace replaces the announcement of e.
 func (in *Interests) replace(e *Edge, next *announcement) {
 	if e.Topics() > 0 {
-		in.unswept = ring.Groups
+		in.unswept.AddAll()
 	}
 	e.interests = next
 }
 
 // sweep removes the outdated entries of the next few groups. It reports whether there are more.
 func (in *Interests) sweep() (more bool) {
-	for range min(in.unswept, 4) {
-		for topic, list := range in.groups[in.cursor] {
+	budget := stepwise.Step
+	in.unswept.Visit(&budget, func(group int) {
+		for topic, list := range in.groups[group] {
+			budget.Spend(len(*list) * stepwise.Look)
 			if slices.ContainsFunc(*list, outdated) {
-				in.edit(in.cursor, topic, withoutOutdated)
+				budget.Spend(stepwise.Change)
+				in.edit(group, topic, withoutOutdated)
 			}
 		}
-		in.cursor = (in.cursor + 1) % ring.Groups
-		in.unswept--
-	}
-	return in.unswept > 0
+	})
+	return in.unswept.Pending()
 }

@@ -37,7 +37,7 @@ func (m *Monitor) LogLosses(ctx context.Context) error {
 
 		s := m.Exchange.Stats()
 		if n := s.LostHistories - logged.LostHistories; n > 0 {
-			log.WarnContext(ctx, "histories lost while their owner changed, their clients have to reload", "histories", n)
+			log.WarnContext(ctx, "histories were discarded, their clients have to refetch their state", "histories", n)
 		}
 		if n := s.Evicted - logged.Evicted; n > 0 {
 			log.WarnContext(ctx, "histories are full, removed messages early; raise history-memory or add routers",

@@ -37,7 +37,7 @@ func Observe(meter metric.Meter, x *exchange.Exchange, edges, peers Queues) erro
 	queue := all.Gauge("skein.router.queue.bytes", "", "bytes in send queues, by receiver")
 
 	epochs := all.Counter("skein.router.history.epochs", "", "histories that began; clients that resume an earlier one of the same topic have to refetch their state")
-	lostHistories := all.Counter("skein.router.history.lost", "", "histories that no other router accepted in time when their owner changed")
+	lostHistories := all.Counter("skein.router.history.lost", "", "histories that were discarded: no router took them over in time, they may have lacked messages, or memory was full")
 	histories := all.Gauge("skein.router.histories", "", "topics whose history this router keeps")
 	historyBytes := all.Gauge("skein.router.history.bytes", "", "memory of these histories, with their keys and positions")
 	evicted := all.Counter("skein.router.history.evicted", "", "messages that were removed early, because the histories reached history-memory")

@@ -188,6 +188,9 @@ func controlSize(m *meshv1.PeerRequest) int {
 	for _, r := range m.GetHistoryResponses() {
 		size += overhead + len(r.GetTopic())
 	}
+	for _, note := range m.GetHistoryNotes() {
+		size += overhead + len(note.GetTopic())
+	}
 	for _, h := range m.GetHistories() {
 		for _, e := range h.GetEntries() {
 			b := e.GetBroadcast()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
@@ -23,6 +24,14 @@ const (
 	ParkTime      = 250 * time.Millisecond // a forwarded one, until this router owns its topic
 	RouteTime     = 2 * time.Second        // without a reachable owner
 	BufferTimeout = failure.Request        // in any case
+)
+
+const (
+	// visitWork is the work of looking at a queue. Every change of the exchange drains the table, also each batch of a
+	// handover, so a step visits fewer queues than its time would allow.
+	visitWork = 4 * stepwise.Change
+	// maxDrained is the maximum number of publishes that leave one queue in a step.
+	maxDrained = int(stepwise.Step) / stepwise.Change
 )
 
 // Config connects a table to the rest of the router.
@@ -73,6 +82,8 @@ type Table struct {
 	queues  [ring.Groups]map[string]*queue
 	links   map[string]*link
 	waiting atomic.Int64 // buffered and parked publishes
+
+	draining, expiring stepwise.Groups // where the next calls of Drain and Expire continue
 }
 
 // queue has the publishes of one topic. Its two lists are independent, because they have no
@@ -200,23 +211,34 @@ func (t *Table) Waits() bool { return t.waiting.Load() > 0 }
 // Holds reports whether publishes of a topic are buffered, parked or forwarded.
 func (t *Table) Holds(topic string) bool { return t.queues[ring.Group(topic)][topic] != nil }
 
-// Drain sends all publishes that no longer have to wait.
-func (t *Table) Drain() { t.eachWaiting(t.drain) }
+// Drain sends publishes that no longer have to wait. It takes one step, and the next call continues.
+func (t *Table) Drain() { t.eachWaiting(&t.draining, t.drain) }
 
-func (t *Table) eachWaiting(do func(*queue)) {
+func (q *queue) len() int { return len(q.buffered) + len(q.parked) }
+
+// eachWaiting calls do for the queues with waiting publishes in the next groups.
+func (t *Table) eachWaiting(groups *stepwise.Groups, do func(*queue)) {
 	if !t.Waits() {
 		return
 	}
 
-	for _, queues := range &t.queues {
-		for _, q := range queues {
-			do(q)
+	budget := stepwise.Step
+	groups.AddAll()
+	groups.Visit(&budget, func(group int) {
+		for _, q := range t.queues[group] {
+			budget.Spend(stepwise.Look)
+			if before := q.len(); before > 0 && budget.Left() {
+				do(q)
+				budget.Spend(visitWork + (before-q.len())*stepwise.Change)
+			}
 		}
-	}
+	})
 }
 
 func (t *Table) drain(q *queue) {
-	for len(q.parked) > 0 && t.mayOrder(q.topic) {
+	rest := q.len() - maxDrained // stays for the next step
+
+	for len(q.parked) > 0 && q.len() > rest && t.mayOrder(q.topic) {
 		w := t.pop(&q.parked)
 		t.c.Order(w.Request)
 	}
@@ -226,7 +248,7 @@ func (t *Table) drain(q *queue) {
 	}
 
 	paused := !q.resumes.IsZero() && t.c.Now().Before(q.resumes)
-	for !paused && len(q.buffered) > 0 {
+	for !paused && len(q.buffered) > 0 && q.len() > rest {
 		sent := t.send(q, q.buffered[0])
 		if !sent {
 			break
@@ -252,7 +274,7 @@ func (t *Table) misdirected(w waiting) bool {
 // that found no owner, for a flood. Those of topics with a history are refused instead,
 // because they would have no position.
 func (t *Table) Expire(now time.Time) (flood []publish.Request) {
-	t.eachWaiting(func(q *queue) {
+	t.eachWaiting(&t.expiring, func(q *queue) {
 		owner := t.c.Owners.Ring.Owner(q.topic)
 		parkTime, bufferTime, reason := RouteTime, RouteTime, ""
 		switch {

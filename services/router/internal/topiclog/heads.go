@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/pkg/ring"
 )
 
@@ -99,7 +100,7 @@ func (h *heads) refresh(now time.Time) {
 
 // announce handles the next outdated group with subscribers. It returns false if there is none,
 // or if one of its logs is not ready.
-func (h *heads) announce(log Log) bool {
+func (h *heads) announce(log Log, budget *stepwise.Budget) bool {
 	var topics []string
 	var due scope
 	for i := 0; i < ring.Groups && len(topics) == 0; i++ {
@@ -112,6 +113,7 @@ func (h *heads) announce(log Log) bool {
 	}
 
 	for _, topic := range topics {
+		budget.Spend(stepwise.Look)
 		limits := h.config.limits(topic)
 		inScope := limits != nil && h.config.Owners.Owns(topic) && h.scopeOf(topic) <= due
 		switch {
@@ -119,6 +121,7 @@ func (h *heads) announce(log Log) bool {
 		case !log.Ready(topic):
 			h.extend(h.lastGroup, due)
 		default:
+			budget.Spend(stepwise.Change)
 			if at, returned := log.Head(topic, *limits); returned {
 				h.config.Subscribers.Announce(topic, at)
 			}

@@ -28,7 +28,7 @@ type incoming struct {
 	config    *Config
 	round     uint64             // numbers the queries, so that a response from an earlier view does not count
 	converged bool               // no other router has a log of this router's topics
-	progress  time.Time          // when the wait began, or the last part arrived
+	progress  time.Time          // when the wait began, or a peer last sent a part or reported progress
 	from      map[string]*source // by peer
 
 	// wanted has the queries of this round for single topics. It is empty after convergence.
@@ -69,7 +69,7 @@ func (in *incoming) begin(now time.Time) {
 	}
 }
 
-// stalled reports whether no part of a log has arrived for so long that the missing logs count as lost.
+// stalled reports whether no peer has made progress for so long that the missing logs count as lost.
 func (in *incoming) stalled(now time.Time) bool {
 	return now.Sub(in.progress) >= in.config.extendWait(WaitTime)
 }
@@ -138,13 +138,18 @@ func (in *incoming) confirmNoLog(topic string) bool {
 	return len(unresponsive) == 0 && in.config.Members.Yielded(in.config.Now())
 }
 
-// handle records a peer's responses that it has no logs left, or none of one topic.
+// handle records a peer's responses that it has no logs left, or none of one topic. Such a note without a topic reports
+// that its transfer goes on.
 func (in *incoming) handle(from string, m *meshv1.PeerRequest) {
 	if round := m.GetNoHistories(); round != 0 {
 		in.source(from).responded = round
 	}
 
 	for _, note := range m.GetHistoryNotes() {
+		if note.GetTopic() == "" && note.GetAbsent() == in.round {
+			in.progress = in.config.Now()
+		}
+
 		query := in.wanted[ring.Group(note.GetTopic())][note.GetTopic()]
 		if query != nil && note.GetAbsent() == in.round {
 			query.withoutLog = append(query.withoutLog, from)

@@ -9,6 +9,7 @@ import (
 	"github.com/skein-mesh/skein/internal/follow"
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -36,24 +37,31 @@ type memory struct {
 	config *Config
 	// confirmNoLog reports whether no earlier log of a topic exists, and queries the routers that may have one.
 	confirmNoLog func(topic string) bool
+	out          *outgoing // takes the logs of other owners
 	groups       [ring.Groups]group
 
 	// These totals are atomic, because several groups change them at the same time.
 	bytes         atomic.Int64  // the sum of keptLog.bytes
 	extraKeyBytes atomic.Int64  // the sum of keptLog.extraKeyBytes
 	epochs        atomic.Uint64 // epochs that have begun here
+	lost          atomic.Uint64 // logs that were discarded, here or on their way, although their topics have a history
 
 	// The other fields change only with exclusive access.
-	evicted    uint64    // messages that were removed to free memory
-	cursorEnds uint32    // how often [Logs.Doubt] has ended all cursors
-	nextTrim   int       // the group that Tick trims next
-	trimmed    time.Time // when it trimmed the previous one
+	evicted    uint64          // messages that were removed to free memory
+	cursorEnds uint32          // how often [Logs.Doubt] has ended all cursors
+	unrevised  stepwise.Groups // those whose logs may not have seen every [revision]
+	untrimmed  stepwise.Groups // those whose turn to be trimmed has come
+	nextTrim   int             // the group whose turn comes next
+	trimmed    time.Time       // when the previous turn came
 }
 
 // group has the logs that share a lock.
 type group struct {
 	logs  map[string]*keptLog
 	byAge list.List // each *keptLog that may have something to evict, the least recently written first
+
+	revisions            stepwise.Journal[*revision] // also for the logs that have left
+	bytes, extraKeyBytes int                         // its parts of the totals in memory
 }
 
 // keptLog is a log with its bookkeeping. [memory.recount] must follow each change of its size.
@@ -74,7 +82,9 @@ type keptLog struct {
 	// cursorEnds was the value of memory.cursorEnds when the epoch began, or the log arrived. If the two differ, the
 	// log must be renewed before it is read or handed over.
 	cursorEnds uint32
+	group      uint8 // of the topic
 	sites      siteOrder
+	revisions  stepwise.Cursor[*revision]
 }
 
 // touch makes k the last candidate for eviction.
@@ -94,7 +104,17 @@ func (g *group) exempt(k *keptLog) {
 	}
 }
 
-func (m *memory) get(topic string) *keptLog { return m.groups[ring.Group(topic)].logs[topic] }
+// get returns the log of a topic after its revisions, or nil.
+func (m *memory) get(topic string) *keptLog {
+	k := m.groups[ring.Group(topic)].logs[topic]
+	if k == nil {
+		return nil
+	}
+	if kept := m.revise(k); !kept {
+		return nil
+	}
+	return k
+}
 
 func (m *memory) len() (n int) {
 	for g := range m.groups {
@@ -104,8 +124,9 @@ func (m *memory) len() (n int) {
 }
 
 func (m *memory) put(topic string, log *history.Log) *keptLog {
-	g := &m.groups[ring.Group(topic)]
-	k := &keptLog{Log: log, topic: topic, cursorEnds: m.cursorEnds}
+	group := uint8(ring.Group(topic)) //nolint:gosec // below 256
+	g := &m.groups[group]
+	k := &keptLog{Log: log, topic: topic, group: group, cursorEnds: m.cursorEnds, revisions: g.revisions.End()}
 	g.touch(k, m.config.Now())
 	set(&g.logs, topic, k)
 	m.recount(k)
@@ -113,17 +134,29 @@ func (m *memory) put(topic string, log *history.Log) *keptLog {
 }
 
 func (m *memory) remove(k *keptLog) {
-	g := &m.groups[ring.Group(k.topic)]
+	g := &m.groups[k.group]
 	g.exempt(k)
 	delete(g.logs, k.topic)
-
-	m.bytes.Add(int64(-k.bytes))
-	m.extraKeyBytes.Add(int64(-k.extraKeyBytes))
+	m.count(g, -k.bytes, -k.extraKeyBytes)
 }
 
-func (m *memory) clear(group int) {
-	for _, k := range m.groups[group].logs {
-		m.remove(k)
+// clear discards the logs of a group without visiting them.
+func (m *memory) clear(number int) {
+	g := &m.groups[number]
+	m.lost.Add(uint64(len(g.logs)))
+	m.count(g, -g.bytes, -g.extraKeyBytes)
+	g.logs = nil
+	g.byAge.Init()
+}
+
+// count adds to the totals.
+func (m *memory) count(g *group, bytes, extraKeyBytes int) {
+	g.bytes += bytes
+	m.bytes.Add(int64(bytes))
+
+	if extraKeyBytes != 0 {
+		g.extraKeyBytes += extraKeyBytes
+		m.extraKeyBytes.Add(int64(extraKeyBytes))
 	}
 }
 
@@ -131,17 +164,13 @@ func (m *memory) clear(group int) {
 func (m *memory) recount(k *keptLog) {
 	keyBytes := k.Memory() - k.Bytes() - k.ErasedKeyBytes() // an eviction lets those expire
 	extraKeyBytes := max(keyBytes-k.Bytes(), 0)
-	if extraKeyBytes != k.extraKeyBytes {
-		m.extraKeyBytes.Add(int64(extraKeyBytes - k.extraKeyBytes))
-		k.extraKeyBytes = extraKeyBytes
-	}
-
-	before := k.bytes
-	k.bytes = topicBytes + len(k.topic) + k.Memory()
-	if k.bytes == before {
+	bytes := topicBytes + len(k.topic) + k.Memory()
+	if bytes == k.bytes && extraKeyBytes == k.extraKeyBytes {
 		return
 	}
-	m.bytes.Add(int64(k.bytes - before))
+
+	m.count(&m.groups[k.group], bytes-k.bytes, extraKeyBytes-k.extraKeyBytes)
+	k.bytes, k.extraKeyBytes = bytes, extraKeyBytes
 	if m.excess() > 0 {
 		m.config.Wake()
 	}
@@ -176,6 +205,12 @@ func (m *memory) open(topic string, limits namespace.History) *keptLog {
 
 // Ready implements [Log].
 func (m *memory) Ready(topic string) bool {
+	if m.get(topic) != nil {
+		return true
+	}
+
+	// A log that has left and belongs here again does not wait for its turn.
+	m.out.reclaim(topic)
 	if m.get(topic) != nil {
 		return true
 	}
@@ -249,6 +284,7 @@ func (m *memory) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 func (m *memory) Break(topic string, limits namespace.History) {
 	if k := m.get(topic); k != nil {
 		m.remove(k)
+		m.lost.Add(1)
 		m.open(topic, limits)
 	}
 }
@@ -302,26 +338,53 @@ func (*memory) AppendsForOthers() bool { return false }
 // Tick implements [Log]. It visits each group once in trimTime, which spreads the work, and also the refetches that
 // renewals cause.
 func (m *memory) Tick(now time.Time) {
-	dueGroups := min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups)
-	for range dueGroups {
-		for _, k := range m.groups[m.nextTrim].logs {
-			m.renewIfDue(k)
-			used := k.Trim(now)
-			m.recount(k)
-
-			if !used && now.Sub(k.needed) >= history.PositionTTL {
-				m.remove(k)
-			} else if k.element == nil && m.dispensable(k) {
-				m.groups[m.nextTrim].touch(k, now)
-			}
-		}
-
-		m.nextTrim = (m.nextTrim + 1) % ring.Groups
-		m.trimmed = now
+	const interval = trimTime / ring.Groups
+	if now.Sub(m.trimmed) > trimTime {
+		m.trimmed = now.Add(-trimTime)
 	}
+	for ; now.Sub(m.trimmed) >= interval; m.trimmed = m.trimmed.Add(interval) {
+		m.untrimmed.Add(m.nextTrim)
+		m.nextTrim = (m.nextTrim + 1) % ring.Groups
+	}
+
+	budget := stepwise.Step
+	m.untrimmed.Visit(&budget, func(group int) {
+		for _, k := range m.groups[group].logs {
+			budget.Spend(m.trim(k, now))
+		}
+	})
 
 	m.evict(now)
 }
+
+// trim renews k if that is due, and removes what has expired. It returns its work.
+func (m *memory) trim(k *keptLog, now time.Time) (work int) {
+	if kept := m.revise(k); !kept {
+		return stepwise.Change
+	}
+
+	work = stepwise.Look
+	if m.needsRenewal(k) {
+		work = k.copyWork()
+		m.renewIfDue(k)
+	}
+
+	entries := k.Len()
+	used := k.Trim(now)
+	m.recount(k)
+
+	if !used && now.Sub(k.needed) >= history.PositionTTL {
+		m.remove(k)
+		return work + stepwise.Change
+	}
+	if k.element == nil && m.dispensable(k) {
+		m.groups[k.group].touch(k, now)
+	}
+	return work + (entries-k.Len())*stepwise.Look
+}
+
+// copyWork returns the work of renewing or sending k.
+func (k *keptLog) copyWork() int { return stepwise.Change + 2*k.Len()*stepwise.Look }
 
 // dispensable reports whether k has only a position, and no subscribers.
 func (m *memory) dispensable(k *keptLog) bool {
@@ -334,11 +397,16 @@ func (m *memory) dispensable(k *keptLog) bool {
 func (m *memory) evict(now time.Time) {
 	for n := 0; n < maxEvictions && m.excess() > 0; n++ {
 		g, k := m.oldest()
-		switch {
-		case k == nil:
+		if k == nil {
 			return
+		}
+
+		kept := m.revise(k)
+		switch {
+		case !kept:
 		case m.dispensable(k):
 			m.remove(k)
+			m.lost.Add(1)
 		default:
 			m.evicted += k.Evict(m.excess(), now)
 			m.recount(k)

@@ -38,21 +38,10 @@ func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv
 	c.Limits = limits
 	c.Rules = rules
 
-	for g := range l.memory.groups {
-		for topic, k := range l.memory.groups[g].logs {
-			if newLimits := c.limits(topic); newLimits == nil {
-				l.memory.remove(k)
-			} else {
-				k.SetLimits(*newLimits) // the next append, read or tick applies them
-			}
-		}
+	after := *c
+	l.Transfer.reviseAll(&revision{limits: after.limits})
 
-		for topic, m := range l.Transfer.out.groups[g] {
-			if c.limits(topic) == nil {
-				l.Transfer.out.remove(m)
-			}
-		}
-
+	for g := range l.bypass.topics {
 		// A topic that gains or loses its history needs another report to the peers with its next message.
 		maps.DeleteFunc(l.bypass.topics[g], func(topic string, _ uint64) bool {
 			hadHistory := before.limits(topic) != nil

@@ -34,6 +34,8 @@ func (c *Config) extendWait(wait time.Duration) time.Duration { return c.Members
 // If a publish or a read waits meanwhile, the same steps run for its topic alone, ahead of the
 // others. So it waits for a round trip, however long the transfer takes.
 //
+// The logs leave in steps, see [revision]. The timeouts count only the time in which a peer owes something.
+//
 // If a link breaks, it is unknown whether a log arrived. The sender then deletes it, so that
 // there are never two. Should two meet nevertheless, a new epoch begins, because each of them
 // may lack messages of the other.
@@ -63,6 +65,7 @@ func newTransfer(c *Config, m *memory, h *heads, b *bypass, s *split) *Transfer 
 		to:       map[string]*queue{},
 		queries:  map[string]*meshv1.HistoryQuery{},
 	}
+	m.out = t.out
 	return t
 }
 
@@ -73,15 +76,8 @@ func (t *Transfer) begin() {
 	}
 
 	now := t.config.Now()
-	for g := range t.memory.groups {
-		for topic, k := range t.memory.groups[g].logs {
-			if !t.config.Owners.Owns(topic) {
-				t.memory.remove(k)
-				t.out.add(&movingLog{keptLog: k, disowned: now})
-			}
-		}
-	}
 	t.out.reassign()
+	t.reviseAll(&revision{view: new(t.config.Owners.Ring), adopted: now})
 
 	if t.in.converged {
 		t.cursorEnds = t.memory.cursorEnds
@@ -130,7 +126,7 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 	if cannotContinue {
 		delete(t.in.source(from).parts, topic)
 		if accepted && part.GetLast() {
-			t.out.lost++
+			t.memory.lost.Add(1)
 			// A router that was cut off may return with another log of this topic. Reporting the topic as if it had a
 			// new message makes a router with other rules discard that log.
 			t.bypass.ordered(ring.Group(topic), &meshv1.Broadcast{Topic: topic})
@@ -188,7 +184,7 @@ func (t *Transfer) adopt(topic string, log *history.Log) {
 
 // LinkDown deletes the logs that a peer may or may not have received.
 func (t *Transfer) LinkDown(id string) {
-	t.out.dropIf(func(l *movingLog) bool { return l.sentTo == id })
+	t.out.dropInFlight(func(l *movingLog) bool { return l.sentTo == id })
 }
 
 // InboundDown forgets what a peer has sent on a stream that has ended.
@@ -204,6 +200,7 @@ func (t *Transfer) Converge(now time.Time) {
 }
 
 func (t *Transfer) tick(now time.Time) (busy bool) {
+	t.revise()
 	t.out.tick(now)
-	return t.out.count > 0 || !t.in.converged
+	return !t.out.idle() || !t.in.converged
 }
