@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
@@ -18,10 +19,21 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 		return
 	}
 
-	if c.GetRelease() {
-		if t := l.topics[c.GetTopic()]; t != nil && t.shares[e] != nil {
-			l.release(t, t.shares[e], now)
+	// An edge whose reports keep breaking off must not delay the topics forever.
+	if !e.complete && !e.repeats {
+		l.heard = now
+	}
+
+	if t := l.topics[c.GetTopic()]; t != nil && t.shares[e] != nil {
+		switch s := t.shares[e]; {
+		case c.GetRelease():
+			l.release(t, s, now)
+		case s.round < e.released: // the topic has returned before its release was complete
+			l.dropOf(t, s, allRounds)
+			l.continueRelease(t, s, now)
 		}
+	}
+	if c.GetRelease() {
 		return
 	}
 
@@ -47,7 +59,7 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 		s = &share{edge: e}
 		t.shares[e], e.shares[t] = s, s
 		if synced := now.Add(SyncTimeout); !t.synced && synced.Before(t.deadline) {
-			t.deadline = synced // an edge joins the topic: do not wait for releases any longer
+			l.setDeadline(t, synced) // an edge joins the topic: do not wait for releases any longer
 		}
 	}
 	s.round = e.round
@@ -104,6 +116,8 @@ func (l *Store) put(t *topic, s *share, p *presencev1.Presence, unverified bool,
 	if known := t.refs[p.GetRef()]; known != nil {
 		if known.edge == s.edge {
 			known.round = s.edge.round
+			s.reported.remove(ofShare, known)
+			s.reported.pushBack(ofShare, known)
 		} else {
 			l.stats.Refused[RefusedMalformed]++
 		}
@@ -130,7 +144,7 @@ func (l *Store) put(t *topic, s *share, p *presencev1.Presence, unverified bool,
 // watch subscribes an edge to the presences of other edges in a topic. The first update
 // contains the complete state.
 func (l *Store) watch(t *topic, s *share, c *meshv1.TrackChange, now time.Time) {
-	s.watch, s.current = c.GetWatch(), false
+	s.watch, s.watched, s.current = c.GetWatch(), s.edge.round, false
 	if listed := int(c.GetMaxListed()); listed != t.maxListed {
 		t.maxListed = listed
 		l.relist(t, now)
@@ -144,7 +158,25 @@ func (l *Store) watch(t *topic, s *share, c *meshv1.TrackChange, now time.Time) 
 // instance owns the topic now. The remaining watchers get no updates until all edges have
 // the same view.
 func (l *Store) release(t *topic, s *share, now time.Time) {
-	l.dropOf(t, s, allRounds)
+	s.round, s.watch = 0, 0 // before every value of Edge.released
+	done := l.continueRelease(t, s, now)
+	if done {
+		return
+	}
+
+	l.tasks.Add(func(*stepwise.Budget) bool {
+		return t.shares[s.edge] != s || l.continueRelease(t, s, l.now)
+	})
+}
+
+// continueRelease does as much of a release as the step allows.
+func (l *Store) continueRelease(t *topic, s *share, now time.Time) (done bool) {
+	l.startSync(t, now, ReleaseTime)
+	l.dropSome(t, s, allRounds)
+	if s.entries > 0 {
+		return false
+	}
+
 	l.leave(t, s)
 
 	if len(t.shares) == t.sites.shares { // also remove the held presences of moving clients
@@ -156,6 +188,6 @@ func (l *Store) release(t *topic, s *share, now time.Time) {
 		l.releaseSites(t)
 	}
 
-	l.startSync(t, now, ReleaseTime)
 	l.clean(t)
+	return true
 }

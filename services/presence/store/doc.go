@@ -24,10 +24,15 @@
 // When the set of instances changes, each edge reports its presences to the new owners of
 // its topics, and releases them at the previous owners. A release causes no updates.
 //
-// A topic is synced when all edges have reported everything under the same view, or after
-// [SyncTimeout]. Until then, the store sends no updates for it. Then each edge receives
-// the complete state, and compares it with its replica. If an edge releases a topic, the
-// topic must be synced again, because some presences may be missing.
+// A topic is synced when all edges have reported everything under the same view, or no
+// report has arrived for [SyncTimeout]. Until then, the store sends no updates for it.
+// Then each edge receives the complete state, and compares it with its replica. If an edge
+// releases a topic, the topic must be synced again, because some presences may be missing.
+//
+// # Steps
+//
+// Work for all topics, or for all presences of an edge or a site, is done in steps. Each call
+// of [Store.Awake] begins one, and [Store.Tick] continues what an earlier one has left.
 //
 // # Suspended processes
 //

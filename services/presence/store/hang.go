@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/stepwise"
 )
 
 // HangTime is the maximum pause of a process after which its data is still valid. Edges
@@ -13,7 +14,7 @@ const HangTime = failure.Stream
 // Tolerate extends [HangTime] by the option failure_timeout.
 func (l *Store) Tolerate(timeout *failure.Timeout) { l.timeout = timeout }
 
-// Awake must be called before any other method that takes the time. Attached edges send a
+// Awake begins a step, and must be called before any other method that takes the time. Attached edges send a
 // heartbeat every second, and [Store.Tick] runs for detached edges. A longer pause
 // therefore means that the process was suspended. Another instance may have owned the
 // topics in the meantime, so the presences may have ended. In this case, Awake removes
@@ -24,6 +25,7 @@ func (l *Store) Tolerate(timeout *failure.Timeout) { l.timeout = timeout }
 func (l *Store) Awake(now time.Time) bool {
 	last := l.called
 	l.called = now
+	l.budget = stepwise.Step
 	if len(l.edges) == 0 || now.Sub(last) < l.timeout.Extend(HangTime) {
 		return true
 	}

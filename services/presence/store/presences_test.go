@@ -273,8 +273,10 @@ func TestNewOwnerWaitsForAllEdges(t *testing.T) {
 	w.pass(store.SyncTimeout - store.TickInterval)
 	b := w.attach("b", 1)
 	b.reports(watch(1, "b1:bob"))
+	w.pass(store.SyncTimeout - store.TickInterval)
+	a.receives()
 	w.pass(store.TickInterval)
-	a.receives("state +b1:bob") // SyncTimeout has passed
+	a.receives("state +b1:bob") // b has been silent for SyncTimeout
 	b.receives("state +a1:ann")
 
 	// A new view assigns another topic to this instance.
@@ -289,7 +291,7 @@ func TestNewOwnerWaitsForAllEdges(t *testing.T) {
 	b.announced(8)
 	a.receives("state +b2:bob")
 	b.receives("state +a2:ann")
-	if s := w.Stats(); s.Synced != 2 || s.SyncTime != store.SyncTimeout+time.Second {
+	if s := w.Stats(); s.Synced != 2 || s.SyncTime != 2*store.SyncTimeout-store.TickInterval+time.Second {
 		t.Errorf("%+v", s)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/stepwise"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
 
@@ -17,7 +18,7 @@ const (
 )
 
 // ErrNotSynced means that not all edges have reported their presences, so that the result
-// would be incomplete. This takes at most [ReleaseTime], usually much less.
+// would be incomplete. This ends at most [ReleaseTime] after the last report, usually much sooner.
 var ErrNotSynced = errors.New("presence: not all edges have reported the online users of the topic yet")
 
 // Sink receives the changes of a topic for one backend. It must not block.
@@ -122,7 +123,7 @@ func (l *Store) Subscribe(name string, sink Sink, now time.Time) *Subscription {
 	s := &Subscription{t, sink}
 	t.sinks[s] = struct{}{}
 	if t.synced {
-		s.sendState(t)
+		l.sendSinkState(t, s)
 	}
 	return s
 }
@@ -133,8 +134,9 @@ func (l *Store) Unsubscribe(s *Subscription) {
 	l.clean(s.topic)
 }
 
-func (s *Subscription) sendState(t *topic) {
+func (l *Store) sendSinkState(t *topic, s *Subscription) {
 	entries := t.entries(nil)
+	l.budget.Spend(stepwise.Change + len(entries)*stepwise.Look)
 	for first := true; first || len(entries) > 0; first = false {
 		r := &presencev1.WatchResponse{State: true}
 		r.Joins, entries = chunk(entries)

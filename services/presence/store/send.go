@@ -3,6 +3,7 @@ package store
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/stepwise"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
@@ -12,6 +13,10 @@ const (
 	chunkPresences = 500
 	chunkBytes     = 128 << 10
 )
+
+// cachedPerLook is the number of presences in a state that cost a [stepwise.Look]. Most edges of a topic receive its
+// state in the same step, so the presences are in the processor's cache.
+const cachedPerLook = 8
 
 // changed sends a change to all watchers, and removes the topic if it is not used any
 // more.
@@ -43,7 +48,7 @@ func (l *Store) sendToEdges(t *topic, d *delta) {
 
 	for e, s := range t.shares {
 		switch {
-		case !s.current:
+		case !s.follows():
 		case e != d.by:
 			l.send(s, &meshv1.TrackUpdate{Topic: t.name, Watch: s.watch, Put: put, Gone: gone})
 		case len(freed) > 0:
@@ -54,12 +59,13 @@ func (l *Store) sendToEdges(t *topic, d *delta) {
 
 func (l *Store) send(s *share, u *meshv1.TrackUpdate) {
 	l.stats.Updates++
+	l.budget.Spend(stepwise.Change)
 	s.edge.port.Send(u)
 }
 
 // sendState sends the complete state of a topic to an edge.
 func (l *Store) sendState(t *topic, s *share) {
-	if s.edge.port == nil || s.watch == 0 {
+	if !s.watches() {
 		return
 	}
 
@@ -70,6 +76,7 @@ func (l *Store) sendState(t *topic, s *share) {
 	}
 
 	entries := t.entries(s.edge)
+	l.budget.Spend(len(entries) / cachedPerLook)
 	for first := true; first || len(entries) > 0; first = false {
 		var part []*presencev1.Presence
 		part, entries = chunk(entries)
@@ -87,7 +94,7 @@ func (l *Store) sendCounts(t *topic, now time.Time) {
 	t.counted = now
 	delete(l.counting, t)
 	for _, s := range t.shares {
-		if s.current {
+		if s.follows() {
 			l.sendCount(t, s)
 		}
 	}

@@ -3,6 +3,7 @@ package store
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/stepwise"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -94,6 +95,7 @@ func (l *Store) sendSiteState(t *topic) {
 		}
 	}
 
+	l.budget.Spend(stepwise.Change + len(t.refs)*stepwise.Look)
 	t.sites.written = true
 	for first := true; first || len(entries) > 0; first = false {
 		part, rest := chunk(entries)
@@ -181,16 +183,29 @@ func (l *Store) Doubt(topic, writer, to string) {
 // RemoveWriter removes the presences that an instance of another site has written last.
 func (l *Store) RemoveWriter(writer string, now time.Time) {
 	for site, e := range l.sites {
-		for t, s := range e.shares {
-			if s.writer != writer {
-				continue
+		e.round++ // what the instance writes after a return stays
+		round := e.round
+
+		l.tasks.Add(stepwise.Each(e.shares, func(t *topic, s *share) (done bool) {
+			if s.writer != writer || t.shares[e] != s {
+				return true
 			}
-			d := delta{by: e, leaves: l.dropOf(t, s, allRounds)}
-			l.leave(t, s)
-			l.changed(t, &d, now)
-		}
-		if len(e.shares) == 0 {
-			delete(l.sites, site)
-		}
+
+			d := delta{by: e, leaves: l.dropSome(t, s, round)}
+			done = !s.outdated(round)
+			if s.entries == 0 {
+				l.leave(t, s)
+			}
+			l.changed(t, &d, l.now)
+			return done
+		}))
+
+		l.tasks.Add(func(*stepwise.Budget) bool {
+			if len(e.shares) == 0 && l.sites[site] == e {
+				delete(l.sites, site)
+			}
+			return true
+		})
 	}
+	l.proceed(now)
 }

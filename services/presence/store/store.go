@@ -6,6 +6,8 @@ import (
 
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/ordered"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -16,7 +18,7 @@ const (
 	// MoveTime is how long the presence of a moving client is held.
 	MoveTime = 10 * time.Second
 	// SyncTimeout is how long a new topic waits for edges that have not reported
-	// everything.
+	// everything, and have fallen silent.
 	SyncTimeout = 2 * time.Second
 	// ReleaseTime is how long a topic waits for the remaining edges after one edge
 	// released it.
@@ -50,25 +52,28 @@ var (
 //
 // The map online counts the entries of all topics, so only [Store.add] and [Store.drop] add and remove an entry.
 // Everything that waits for a timeout is in detached, unsynced, counting, fitting or moving, so a tick needs no other
-// search.
+// search. What concerns all topics of an edge or a site is in tasks.
 type Store struct {
 	limits   Limits
 	timeout  *failure.Timeout
 	topics   map[string]*topic
 	edges    map[string]*Edge
-	sites    map[string]*Edge     // other sites
-	remote   Sites                // nil if there is only one site
-	online   map[string]int       // presences of each verified key in all topics
-	detached map[*Edge]struct{}   // edges without a stream
-	unsynced map[*topic]struct{}  // topics that are not synced
-	counting map[*topic]struct{}  // topics with a pending count
-	fitting  map[*topic]time.Time // counted topics within their limit, and since when
-	moving   []*entry             // moving presences, in the order of their timeouts; some may have been replaced
-	arrivals uint64               // total number of presences
-	agreed   bool                 // all edges have reported everything under the same view
-	differs  time.Time            // time when agreed became false
-	fresh    time.Time            // until then, some edges may not have attached yet
-	called   time.Time            // last call of [Store.Awake]
+	sites    map[string]*Edge            // other sites
+	remote   Sites                       // nil if there is only one site
+	online   map[string]int              // presences of each verified key in all topics
+	detached map[*Edge]struct{}          // edges without a stream
+	unsynced ordered.Index[int64, topic] // topics that are not synced, by their deadline
+	counting map[*topic]struct{}         // topics with a pending count
+	fitting  map[*topic]time.Time        // counted topics within their limit, and since when
+	moving   []*entry                    // moving presences, in the order of their timeouts; some may have been replaced
+	tasks    stepwise.Tasks
+	budget   stepwise.Budget // what is left of the step that [Store.Awake] has begun
+	agreed   bool            // all edges have reported everything under the same view
+	differs  time.Time       // time when agreed became false
+	fresh    time.Time       // until then, some edges may not have attached yet
+	now      time.Time       // for the tasks that run
+	heard    time.Time       // when a part of an edge's report last arrived
+	called   time.Time       // last call of [Store.Awake]
 	stats    Stats
 }
 
@@ -82,6 +87,9 @@ type Edge struct {
 	port        Port              // of the current stream, or nil
 	since       time.Time         // time when the last stream ended
 	round       uint64            // number of streams so far
+	swept       uint64            // presences from before this round have ended, or a task ends them
+	released    uint64            // shares from before this round are released, or a task releases them
+	repeats     bool              // its previous stream ended before it had reported everything
 	complete    bool              // it has reported everything on this stream, under view
 	view        uint64            // hash of its view of the presence instances
 	entries     int               // number of presences in all topics
@@ -93,24 +101,38 @@ type share struct {
 	edge    *Edge
 	round   uint64 // stream number of the last change
 	watch   uint64 // number that the edge chose for its watch; 0 without a watch
+	watched uint64 // stream number of the watch, which ends with that stream
 	current bool   // it has received the state, and receives changes
 	writer  string // instance of another site that has written the presences last
 	entries int
+
+	reported list // its entries, in the order of their rounds
 }
+
+// watches reports whether the current stream of the edge watches the topic.
+func (s *share) watches() bool {
+	return s.watch != 0 && s.watched == s.edge.round && s.edge.port != nil
+}
+
+// follows reports whether the edge receives the changes of the topic.
+func (s *share) follows() bool { return s.current && s.watches() }
 
 // New returns an empty store.
 func New(limits Limits, now time.Time) *Store {
 	return &Store{
 		limits: limits, topics: map[string]*topic{}, edges: map[string]*Edge{}, sites: map[string]*Edge{},
 		online:   map[string]int{},
-		detached: map[*Edge]struct{}{}, unsynced: map[*topic]struct{}{}, counting: map[*topic]struct{}{},
+		detached: map[*Edge]struct{}{}, counting: map[*topic]struct{}{},
 		fitting: map[*topic]time.Time{},
-		agreed:  true, fresh: now.Add(SyncTimeout), called: now,
+		agreed:  true, fresh: now.Add(SyncTimeout), called: now, budget: stepwise.Step,
 	}
 }
 
 // ID returns the id of the edge.
 func (e *Edge) ID() string { return e.id }
+
+// Topics returns the number of topics in which the edge has presences or a watch.
+func (e *Edge) Topics() int { return len(e.shares) }
 
 // Attach starts a stream of an edge. It returns the port of the previous stream, or nil.
 // It ends an earlier incarnation of the edge, and a later one that has no stream.
@@ -128,7 +150,8 @@ func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *E
 		return nil, nil, ErrEarlierIncarnation
 	case e != nil && e.incarnation != incarnation: // it is smaller if the clock was set back
 		replaced = e.port
-		l.remove(e, now)
+		l.remove(e)
+		l.agree(now)
 		e = nil
 	}
 
@@ -136,11 +159,11 @@ func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *E
 		l.fresh = now.Add(SyncTimeout)
 	}
 	if e == nil {
-		e = &Edge{id: id, incarnation: incarnation, shares: map[*topic]*share{}}
+		e = &Edge{id: id, incarnation: incarnation, swept: 1, released: 1, shares: map[*topic]*share{}}
 		l.edges[id] = e
 	} else if e.port != nil {
 		replaced = e.port
-		e.endWatches()
+		e.repeats = !e.complete
 	}
 
 	delete(l.detached, e)
@@ -156,17 +179,10 @@ func (l *Store) Detach(e *Edge, port Port, now time.Time) {
 		return
 	}
 
+	e.repeats = !e.complete
 	e.port, e.since, e.complete = nil, now, false
-	e.endWatches()
 	l.detached[e] = struct{}{}
 	l.agree(now)
-}
-
-// endWatches ends all watches of a stream. The edge repeats them on its next stream.
-func (e *Edge) endWatches() {
-	for _, s := range e.shares {
-		s.watch, s.current = 0, false
-	}
 }
 
 // Current reports whether port belongs to the current stream of the edge.
@@ -183,42 +199,53 @@ func (l *Store) Announcing(e *Edge, now time.Time) {
 // view has changed since then, the edge may have reported them to another instance, so
 // they are released instead.
 func (l *Store) Announced(e *Edge, view uint64, now time.Time) {
-	for t, s := range e.shares {
-		if view != e.view && s.round < e.round {
-			l.release(t, s, now)
-		} else {
-			l.sweep(t, s, now)
-		}
+	if view != e.view {
+		e.released = e.round
 	}
+	l.sweep(e)
 
-	e.complete, e.view = true, view
+	e.complete, e.view, e.repeats = true, view, false
 	l.agree(now)
 }
 
-// sweep removes presences and the watch if the edge has not reported them again on its
-// current stream.
-func (l *Store) sweep(t *topic, s *share, now time.Time) {
-	d := delta{by: s.edge, leaves: l.dropOf(t, s, s.edge.round)}
-	if s.round < s.edge.round {
-		l.leave(t, s)
+// sweep begins to remove the presences and watches that an edge has not reported again on its current stream.
+func (l *Store) sweep(e *Edge) {
+	round := e.round
+	if e.swept == round {
+		return
 	}
-	l.changed(t, &d, now)
+	e.swept = round
+
+	l.tasks.Add(stepwise.Each(e.shares, func(t *topic, s *share) (done bool) {
+		switch {
+		case t.shares[e] != s:
+			return true
+		case s.round < e.released:
+			return l.continueRelease(t, s, l.now)
+		}
+
+		d := delta{by: e, leaves: l.dropSome(t, s, round)}
+		done = !s.outdated(round)
+		if done && s.round < round {
+			l.leave(t, s)
+		}
+		l.changed(t, &d, l.now)
+		return done
+	}))
 }
 
-// remove removes an edge and its presences.
-func (l *Store) remove(e *Edge, now time.Time) {
+// remove removes an edge, and begins to remove its presences.
+func (l *Store) remove(e *Edge) {
 	delete(l.edges, e.id)
 	delete(l.detached, e)
-	e.round++ // makes all its presences outdated
-	for t, s := range e.shares {
-		l.sweep(t, s, now)
-	}
 	e.port = nil
-	l.agree(now)
+	e.round++ // makes all its presences outdated
+	l.sweep(e)
 }
 
 // leave removes an edge without presences from a topic.
 func (l *Store) leave(t *topic, s *share) {
+	l.budget.Spend(stepwise.Change)
 	delete(t.shares, s.edge)
 	delete(s.edge.shares, t)
 	if s.edge.site {
@@ -227,7 +254,7 @@ func (l *Store) leave(t *topic, s *share) {
 }
 
 // agree checks whether all edges have reported everything under the same view. If so, all
-// topics are synced.
+// topics are synced, in this step or the next ones.
 func (l *Store) agree(now time.Time) {
 	agreed := len(l.detached) == 0
 	var first *Edge
@@ -242,5 +269,5 @@ func (l *Store) agree(now time.Time) {
 		l.differs = now
 	}
 	l.agreed = agreed
-	l.syncAll(now)
+	l.proceed(now)
 }

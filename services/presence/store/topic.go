@@ -1,12 +1,13 @@
 package store
 
 import (
-	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/ordered"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
 
@@ -16,6 +17,7 @@ type topic struct {
 	refs      map[string]*entry   // by ref
 	keys      map[string][]*entry // by key, in the order of arrival
 	order     ordered.Keys        // of keys
+	arrivals  list                // all entries, in the order of arrival
 	shares    map[*Edge]*share
 	sinks     map[*Subscription]struct{}
 	maxListed int       // limit for the list, as last set by an edge; 0 before that
@@ -23,7 +25,7 @@ type topic struct {
 	counted   time.Time // time of the last count
 	synced    bool
 	since     time.Time // time when it started to wait for edges
-	deadline  time.Time // time when it is synced at the latest
+	deadline  time.Time // time after which it waits only for edges that are still reporting
 	sites     sites
 }
 
@@ -34,8 +36,8 @@ type entry struct {
 	topic *topic
 	edge  *Edge     // edge of the channel; nil while the presence is held
 	round uint64    // stream number of the last report
-	came  uint64    // order of arrival
 	until time.Time // timeout of a held presence
+	links [lists]links
 
 	unverified bool // only the client vouches for the key, so it does not count as an online user
 }
@@ -68,19 +70,28 @@ func (l *Store) clean(t *topic) {
 	if !t.used() && l.topics[t.name] == t {
 		l.closeSites(t)
 		delete(l.topics, t.name)
-		delete(l.unsynced, t)
+		l.unsynced.Remove(t.deadline.UnixNano(), t)
 		delete(l.counting, t)
 		delete(l.fitting, t)
 	}
 }
 
+// orderedKeys is the number of keys from which a topic keeps them in order. Otherwise the first [Store.List] would
+// sort all of them in one step.
+const orderedKeys = 5000
+
 // add adds a presence.
 func (l *Store) add(t *topic, s *share, p *presencev1.Presence, unverified bool) *entry {
-	l.arrivals++
-	r := &entry{Presence: p, topic: t, edge: s.edge, round: s.edge.round, came: l.arrivals, unverified: unverified}
+	l.budget.Spend(stepwise.Change)
+	r := &entry{Presence: p, topic: t, edge: s.edge, round: s.edge.round, unverified: unverified}
 	t.refs[p.GetRef()] = r
 	t.keys[p.GetKey()] = append(t.keys[p.GetKey()], r)
 	t.order.Add(p.GetKey())
+	if len(t.keys) == orderedKeys {
+		t.order.Range(maps.Keys(t.keys), "", "")
+	}
+	t.arrivals.pushBack(ofTopic, r)
+	s.reported.pushBack(ofShare, r)
 	if !unverified {
 		l.online[p.GetKey()]++
 	}
@@ -94,10 +105,16 @@ func (l *Store) add(t *topic, s *share, p *presencev1.Presence, unverified bool)
 	return r
 }
 
+// pointersPerLook is the number of adjacent pointers whose comparison costs a [stepwise.Look].
+const pointersPerLook = 64
+
 // drop removes a presence.
 func (l *Store) drop(t *topic, r *entry) {
 	delete(t.refs, r.GetRef())
+	t.arrivals.remove(ofTopic, r)
+
 	key := r.GetKey()
+	l.budget.Spend(stepwise.Change + len(t.keys[key])/pointersPerLook)
 	same := slices.DeleteFunc(t.keys[key], func(o *entry) bool { return o == r })
 	if len(same) > 0 {
 		t.keys[key] = same
@@ -121,17 +138,25 @@ func (l *Store) drop(t *topic, r *entry) {
 	l.stats.Presences--
 }
 
-// dropOf removes and returns the presences of a share that were last reported before a round.
-func (l *Store) dropOf(t *topic, s *share, round uint64) (dropped []*entry) {
-	if s.entries == 0 {
-		return nil
-	}
+// outdated reports whether s has presences that were last reported before a round.
+func (s *share) outdated(round uint64) bool {
+	return s.reported.first != nil && s.reported.first.round < round
+}
 
-	for _, r := range t.refs {
-		if r.edge == s.edge && r.round < round {
-			dropped = append(dropped, r)
-			l.drop(t, r)
-		}
+// dropOf removes and returns these presences.
+func (l *Store) dropOf(t *topic, s *share, round uint64) (dropped []*entry) {
+	for s.outdated(round) {
+		dropped = append(dropped, s.reported.first)
+		l.drop(t, s.reported.first)
+	}
+	return dropped
+}
+
+// dropSome is like dropOf, but stops when the step is full.
+func (l *Store) dropSome(t *topic, s *share, round uint64) (dropped []*entry) {
+	for s.outdated(round) && l.budget.Left() {
+		dropped = append(dropped, s.reported.first)
+		l.drop(t, s.reported.first)
 	}
 	return dropped
 }
@@ -145,17 +170,18 @@ func (l *Store) disown(t *topic, r *entry) {
 	if r.edge.site {
 		t.sites.entries--
 	}
-	t.shares[r.edge].entries--
+
+	s := t.shares[r.edge]
+	s.reported.remove(ofShare, r)
+	s.entries--
 	r.edge.entries--
 }
 
 // keepMoving keeps the presence of a moving client for a while. It returns false if the key is
 // online elsewhere, so that the presence can be removed.
 func (l *Store) keepMoving(t *topic, r *entry, now time.Time) bool {
-	for _, o := range t.keys[r.GetKey()] {
-		if o != r && o.edge != nil {
-			return false
-		}
+	if len(t.keys[r.GetKey()]) > 1 {
+		return false
 	}
 
 	l.disown(t, r)
@@ -165,12 +191,11 @@ func (l *Store) keepMoving(t *topic, r *entry, now time.Time) bool {
 	return true
 }
 
-// movingOf returns the held presence with a key, or nil.
+// movingOf returns the held presence with a key, or nil. It is the only one with that key, because the next one
+// replaces it.
 func (t *topic) movingOf(key string) *entry {
-	for _, r := range t.keys[key] {
-		if r.edge == nil {
-			return r
-		}
+	if same := t.keys[key]; len(same) == 1 && same[0].edge == nil {
+		return same[0]
 	}
 	return nil
 }
@@ -178,12 +203,10 @@ func (t *topic) movingOf(key string) *entry {
 // entries returns the presences without those of one edge, in the order of arrival.
 func (t *topic) entries(without *Edge) []*entry {
 	entries := make([]*entry, 0, len(t.refs))
-	for _, r := range t.refs {
+	for r := range t.arrivals.all(ofTopic) {
 		if r.edge == nil || r.edge != without {
 			entries = append(entries, r)
 		}
 	}
-
-	slices.SortFunc(entries, func(a, b *entry) int { return cmp.Compare(a.came, b.came) })
 	return entries
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/skein-mesh/skein/internal/cluster"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -130,12 +131,16 @@ func (s *Sender) decide(ctx context.Context) error {
 	router := caller{deps: s.deps, timeout: listTimeout}
 	for wait.For(ctx, s.active) {
 		list, err := meshv1.NewEdgeListServiceClient(&router).ListEdges(ctx, &meshv1.ListEdgesRequest{})
+		pause := tickInterval
 		s.Do(func(c *census.Census, now time.Time) {
 			if err == nil {
 				c.Listed(list.GetIds(), now)
 				err = c.Complete(now)
 			}
 			c.Tick(now)
+			if c.Behind() {
+				pause = stepwise.Pause
+			}
 			if !c.Active() {
 				err = nil
 			}
@@ -143,7 +148,7 @@ func (s *Sender) decide(ctx context.Context) error {
 
 		s.deciding.record(ctx, s.deps.Log, err)
 		wait.Wake(s.ticked)
-		wait.Sleep(ctx, tickInterval)
+		wait.Sleep(ctx, pause)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/services/presence/store"
 )
@@ -68,15 +69,18 @@ func (r *presenceStore) run(ctx context.Context) error {
 
 // tick calls Tick until the store needs no more ticks.
 func (r *presenceStore) tick(ctx context.Context) {
-	for now := range wait.Ticks(ctx, store.TickInterval) {
-		r.mu.Lock()
-		r.watch.Begin()
-		r.store.Awake(now)
-		more := r.store.Tick(now)
-		r.watch.End()
-		r.mu.Unlock()
+	for range wait.Ticks(ctx, store.TickInterval) {
+		var waits, behind bool
+		step := func(l *store.Store, now time.Time) {
+			waits = l.Tick(now)
+			behind = l.Behind()
+		}
 
-		if !more {
+		r.do(step)
+		for behind && wait.Sleep(ctx, stepwise.Pause) {
+			r.do(step)
+		}
+		if !waits {
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -25,7 +26,7 @@ var (
 	errBehind      = status.Error(codes.ResourceExhausted, "presence: the edge reads too slowly; it must open a new stream")
 )
 
-// edgeMessage is one item in the queue for an edge. It has one of these fields.
+// edgeMessage is one item in the queue for an edge. It has one of the first three fields.
 type edgeMessage struct {
 	// update has changes of a presence list.
 	update *meshv1.TrackUpdate
@@ -34,6 +35,8 @@ type edgeMessage struct {
 	last *meshv1.Occupancy
 	// taken acknowledges the edge's requests up to this number.
 	taken uint64
+	// reserved is set for a part of a state that has its own room in the queue, see [edgePort.Send].
+	reserved bool
 }
 
 // size returns the size of an update on the wire, in bytes.
@@ -42,7 +45,7 @@ func (s edgeMessage) size() int { return proto.Size(s.update) + proto.Size(s.las
 // cost returns the memory of an update in the queue, in bytes. The presences in it are
 // shared with the store. Acknowledgements cost nothing, so they always fit.
 func (s edgeMessage) cost() int {
-	if s.update == nil && s.last == nil {
+	if s.reserved || s.update == nil && s.last == nil {
 		return 0
 	}
 	return changeBytes + presenceBytes*(len(s.update.GetPut())+len(s.update.GetGone()))
@@ -67,7 +70,7 @@ func (s trackingServer) Track(
 		First:     &meshv1.TrackResponse{Instance: s.members.Self().ID},
 		Queue:     p.out,
 		Size:      edgeMessage.size,
-		Pack:      packMessages,
+		Pack:      p.pack,
 		Heartbeat: func() *meshv1.TrackResponse { return &meshv1.TrackResponse{} },
 		Handle:    p.handle,
 	}.Server(ctx, stream)
@@ -90,14 +93,38 @@ type edgePort struct {
 	kick   context.CancelCauseFunc
 	out    *queue.Queue[edgeMessage]
 
+	states   atomic.Int64 // reserved states in out
+	reserves bool         // for the current state; guarded by the mutex of the store
+
 	// mu guards the fields below. It is locked before the mutex of the store.
 	mu   sync.Mutex
-	edge *store.Edge
-	over bool // the stream has ended, but its receiver may still run
+	edge *store.Edge // set with the mutex of the store too
+	over bool        // the stream has ended, but its receiver may still run
 }
 
-// Send implements [store.Port].
-func (p *edgePort) Send(u *meshv1.TrackUpdate) { p.push(edgeMessage{update: u}) }
+// Send implements [store.Port]. A new stream or owner sends the states of all topics, and a stream that ended for that
+// reason would only begin again. So the queue has room for one state of each topic, besides its limit.
+func (p *edgePort) Send(u *meshv1.TrackUpdate) {
+	if u.GetReset_() && p.states.Load() < int64(p.edge.Topics()) {
+		p.states.Add(1)
+		p.reserves = true
+	}
+
+	p.push(edgeMessage{update: u, reserved: p.reserves})
+	if u.GetComplete() {
+		p.reserves = false
+	}
+}
+
+// pack frees the room of the states that it packs.
+func (p *edgePort) pack(items []edgeMessage) *meshv1.TrackResponse {
+	for _, s := range items {
+		if s.reserved && s.update.GetComplete() {
+			p.states.Add(-1)
+		}
+	}
+	return packMessages(items)
+}
 
 // Store implements [census.Port].
 func (p *edgePort) Store(m *meshv1.Occupancy) { p.push(edgeMessage{last: m}) }

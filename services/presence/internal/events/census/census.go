@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/occupancy"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -44,6 +45,13 @@ type Census struct {
 	ended   list.List           // of *entry without clients and queued events, the oldest first
 	stats   Stats
 	final   bool // grace times no longer apply
+
+	// Work for many keys is done in steps. The tasks follow views, streams and registrations, and precede the pass
+	// through the changed keys, which is nil between two passes.
+	tasks  stepwise.Tasks
+	pass   stepwise.Task
+	budget stepwise.Budget // what is left of the latest step
+	now    time.Time       // of the latest tick
 }
 
 // Stats are the metrics of a census.
@@ -77,10 +85,24 @@ func (c *Census) Stats() Stats {
 func (c *Census) Adopt(view ring.Ring) {
 	changed := c.fleet.adopt(view)
 	if changed {
-		for _, k := range c.keys {
-			c.changed[k] = struct{}{}
-		}
+		c.begin(stepwise.Each(c.keys, func(_ occupancy.Key, k *entry) bool {
+			c.change(k)
+			return true
+		}))
 	}
+}
+
+// begin adds a task, and takes a step.
+func (c *Census) begin(task stepwise.Task) {
+	c.tasks.Add(task)
+	c.budget = stepwise.Step
+	c.tasks.Run(&c.budget)
+}
+
+// change lets the next pass visit a key.
+func (c *Census) change(k *entry) {
+	c.budget.Spend(stepwise.Change)
+	c.changed[k] = struct{}{}
 }
 
 // Listed sets the edges that a router has.
@@ -98,10 +120,11 @@ func (c *Census) Detach(port Port, now time.Time) {
 		return
 	}
 
-	for k := range e.keys {
-		c.changed[k] = struct{}{}
+	c.begin(stepwise.Each(e.keys, func(k *entry, _ *share) bool {
+		c.change(k)
 		k.distribute(c.fleet.keepers)
-	}
+		return true
+	}))
 }
 
 // Step processes a message of an edge.
@@ -120,7 +143,7 @@ func (c *Census) Step(port Port, step *meshv1.TrackStep, now time.Time) {
 		}
 	case *meshv1.TrackStep_Announced:
 		e.registered, e.view = true, step.Announced
-		c.sweep(e)
+		c.begin(c.sweep(e))
 	}
 }
 
@@ -159,53 +182,84 @@ func (c *Census) report(e *edge, m *meshv1.Occupancy, now time.Time) {
 	}
 }
 
-// sweep removes the keys that an edge has not reported in its latest registration.
-func (c *Census) sweep(e *edge) {
-	for k, s := range e.keys {
-		if s.round < e.round {
+// sweep returns a task that removes the keys which an edge has not reported in its latest registration.
+func (c *Census) sweep(e *edge) stepwise.Task {
+	round := e.round
+	return stepwise.Each(e.keys, func(k *entry, s *share) bool {
+		if s.round < round {
 			k.drop(s)
-			c.changed[k] = struct{}{}
+			c.change(k)
 		}
-	}
+		return true
+	})
 }
 
 // Complete returns the reason why reports of edges may be missing, or nil. Until they are
 // complete, the census creates and sends no events.
 func (c *Census) Complete(now time.Time) error { return c.fleet.complete(now) }
 
-// Tick creates the events that are due.
+// Tick takes a step, in which it creates events that are due.
 func (c *Census) Tick(now time.Time) {
-	if c.Complete(now) != nil {
+	c.now, c.budget = now, stepwise.Step
+	complete := c.Complete(now) == nil
+
+	if complete {
+		// An empty registration removes all reports of an expired edge.
+		for _, e := range c.fleet.expire(now) {
+			e.register()
+			c.tasks.Add(c.sweep(e))
+		}
+	}
+
+	c.tasks.Run(&c.budget)
+	if !complete {
 		return
 	}
 
-	// An empty registration removes all reports of an expired edge.
-	for _, e := range c.fleet.expire(now) {
-		e.register()
-		c.sweep(e)
-	}
-
-	for k := range c.changed {
-		c.update(k, now)
-	}
-	if len(c.changed) == 0 {
-		c.changed = map[*entry]struct{}{} // a map does not shrink, and each tick iterates over it
-	}
-
-	for c.ended.Len() > 0 {
+	c.updateChanged()
+	for c.ended.Len() > 0 && c.budget.Left() {
 		k := entryOf(c.ended.Front())
 		if c.ended.Len() <= c.limits.Ended && now.Sub(time.UnixMilli(k.last.Time)) < rememberTime {
 			break
 		}
+		c.budget.Spend(stepwise.Change)
 		c.forget(k)
 	}
 }
 
+// updateChanged continues the pass through the changed keys, or begins the next one.
+func (c *Census) updateChanged() {
+	if c.pass == nil {
+		c.pass = stepwise.Each(c.changed, func(k *entry, _ struct{}) bool {
+			c.budget.Spend(stepwise.Change)
+			c.update(k, c.now)
+			return true
+		})
+	}
+
+	done := c.pass(&c.budget)
+	if !done {
+		return
+	}
+
+	c.pass = nil
+	if len(c.changed) == 0 {
+		c.changed = map[*entry]struct{}{} // a map does not shrink, and each pass iterates over it
+	}
+}
+
+// Behind reports whether the latest [Census.Tick] has left work, so that the next one should follow after
+// [stepwise.Pause].
+func (c *Census) Behind() bool { return !c.budget.Left() }
+
 // Conclude is [Census.Tick] for a fleet that is about to end, so that no grace time can pass. It reports
-// whether the backend has all events.
+// whether the backend has all events. It takes all steps at once, because no edge waits any more.
 func (c *Census) Conclude(now time.Time) bool {
-	c.final = true
+	c.final, c.pass = true, nil
 	c.Tick(now)
+	for c.Behind() {
+		c.Tick(now)
+	}
 
 	if len(c.keys) == 0 {
 		return true
