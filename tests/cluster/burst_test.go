@@ -15,10 +15,11 @@ func (a *smallApp) Push(context.Context, *handlerv1.PushRequest) (*handlerv1.Pus
 	return &handlerv1.PushResponse{}, nil
 }
 
-// The calls that the edge allows at a time would fit into their timeout, but the whole burst does not.
-func TestARouterCountsThePushesThatWaitAtAnEdge(t *testing.T) {
+// The burst exceeds what the edge passes on at once, and what the application can serve within a timeout.
+func TestABurstOfPushesWaitsInSkein(t *testing.T) {
 	const clients, channels = 120, 20
 	rules := namespace.Namespace{Topics: "desk:*", Join: namespace.JoinOpen, Push: namespace.PushHandler, Handler: handlerAddress}
+	rules.HandlerCalls = 12
 	rules.SetDefaults()
 	run(t, size{edges: 1, routers: 1, more: []namespace.Namespace{rules}}, func(c *fleet) {
 		app := &smallApp{workers: make(chan struct{}, 12)}
@@ -41,7 +42,7 @@ func TestARouterCountsThePushesThatWaitAtAnEdge(t *testing.T) {
 			time.Sleep(time.Second) // virtual time
 			page := time.Now()
 			app.work()
-			if took := time.Since(page); took > 2*time.Second {
+			if took := time.Since(page); took > 250*time.Millisecond {
 				t.Errorf("a page took %s", took)
 			}
 		}

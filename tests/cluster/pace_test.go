@@ -145,8 +145,6 @@ type prelude struct {
 	arrival time.Duration // between two clients
 }
 
-// A rebalance can exceed the bounds if the application is distant and has been fast. Hundreds of its calls have then
-// been in flight without a queue, and the scheduler can keep that limit for two seconds after it has slowed down.
 var (
 	fast        = prelude{call: time.Millisecond}
 	nearAndFast = prelude{latency: time.Millisecond, call: time.Millisecond}
@@ -194,7 +192,9 @@ func TestPlannedMovesFollowTheHandler(t *testing.T) {
 			s := tc.size
 			s.more, s.delay, s.planning = deskNamespaces(namespace.JoinHandler), 3*time.Second, quick()
 			s.planning.MoveSpread = time.Second
-			s.tune = func(cfg *router.Config) { cfg.ConnectHandler = handlerAddress }
+			s.tune = func(cfg *router.Config) {
+				cfg.ConnectHandler, cfg.HandlerCalls = handlerAddress, (8+s.routers-1)/s.routers
+			}
 			s.tuneEdge = func(cfg *edge.Config) {
 				cfg.Connect, cfg.ConnectHandler, cfg.Namespaces = edge.ConnectHandler, handlerAddress, deskNamespaces(tc.join)
 				cfg.IdleTimeout = time.Hour
