@@ -102,7 +102,7 @@ func TestWarningIfHandlersShareTheAuthorityOfTheFleet(t *testing.T) {
 // The other namespaces of such a configuration work, so an upgrade must not prevent its start.
 func TestOnlyCheckRejectsADeadHandler(t *testing.T) {
 	cfg := Default()
-	cfg.ConnectHandler = "ipv4:127.0.0.1:50051"
+	cfg.ConnectHandler, cfg.HandlerCalls = "ipv4:127.0.0.1:50051", 8
 	if err := cfg.Validate(); err != nil {
 		t.Errorf("start: got %v, want no error", err)
 	}

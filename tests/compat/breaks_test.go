@@ -11,10 +11,7 @@ import "strings"
 var removedNames = map[string][]string{
 	"routes": {"edge-3 GET /drain 403", "edge-4 GET /drain 403"}, // SIGTERM and skein drain start the same drain
 
-	"commands": {
-		"skein dev --handler-min-calls", "skein dev check --handler-min-calls",
-		"skein serve --handler-min-calls", "skein serve check --handler-min-calls",
-	},
+	"commands": {"skein dev --handler-min-calls", "skein serve --handler-min-calls"},
 	"options": {
 		"skein-edge `--handler-calls` | `SKEIN_HANDLER_CALLS` | `handler_calls`",
 		"skein-router `--handler-min-calls` | `SKEIN_HANDLER_MIN_CALLS` | `handler_min_calls`",
