@@ -159,7 +159,9 @@ func (a *pooledApp) work(ctx context.Context, needs func() time.Duration) error 
 	}
 	d := needs()
 	if a.limit > 0 && d > a.limit {
-		a.sleep(ctx, a.limit)
+		if !a.sleep(ctx, a.limit) {
+			return context.Canceled
+		}
 		return status.Error(a.failure, "the request took too long")
 	}
 	if !a.sleep(ctx, d) {

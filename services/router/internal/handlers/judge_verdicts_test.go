@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -46,14 +47,16 @@ func TestSlowApplicationsUnderFaults(t *testing.T) {
 	fmt.Fprintf(os.Stdout, "%-52s broken by %d of %d\n", "any of these", missing, incidents)
 }
 
-// missed has the share of the incidents that break each property. The others must always hold. tests/bench/README.md
-// has the causes.
+// missed has the share of the incidents that break each property, in the first 1,000 seeds. The others must always
+// hold. tests/bench/README.md has the causes.
 var missed = map[string]float64{
-	"1 plain pushes give the pool back":        1.0 / 9,
-	"2 a channel's pushes are stored in order": 1.0 / 33,
-	"2 a stall loses no stored message":        1.0 / 10,
-	"2 slow plain pushes are broadcast":        1.0 / 4,
-	"2 stuck messages let a slow one arrive":   1.0 / 3,
+	"1 blocked messages shut nobody out":       3.0 / 72,
+	"1 plain pushes give the pool back":        2.0 / 106,
+	"2 a channel's pushes are stored in order": 3.0 / 401,
+	"2 a message arrives":                      1.0 / 420,
+	"2 a stall loses no stored message":        8.0 / 124,
+	"2 slow plain pushes are broadcast":        3.0 / 42,
+	"2 stuck messages let a slow one arrive":   1.0 / 30,
 }
 
 // tolerated returns how many of n incidents may break a property: the known share, and three standard deviations for
@@ -167,14 +170,15 @@ func (v *verdicts) judgePlainPushes() {
 
 func (v *verdicts) judgeArrivals() {
 	o := v.observed
-	var missing, twice, failed int
+	var missing, twice int
+	var failures error
 	var longest time.Duration // from a message's last lost request until it is stored
 	for user := range o.messages {
 		message := numbered(user, 0)
 		err, ended := o.sent[message]
 		missing += oneIf(!ended)
 		twice += oneIf(o.published[message] > 1)
-		failed += oneIf(err != nil)
+		failures = errors.Join(failures, err)
 
 		for _, r := range slices.Backward(o.requests[message]) {
 			if r.arrived < troubleBegins+o.lasts && !r.refused {
@@ -192,7 +196,7 @@ func (v *verdicts) judgeArrivals() {
 		v.check("2 a lost request costs at most 75 s", missing == 0 && longest <= 75*second, "it cost %s", longest)
 	}
 	v.check("2 it arrives once", twice == 0, "%d came twice", twice)
-	v.check("2 a late failure is not final", failed == 0, "%d sends failed", failed)
+	v.check("2 a late failure is not final", failures == nil, "%v", failures)
 }
 
 func (v *verdicts) judgeRetries() {

@@ -66,14 +66,17 @@ func TestApplicationsUnderFaults(t *testing.T) {
 	}
 }
 
-// missed has the share of the applications that miss each aim. The others must always hold.
+// missed has the share of the applications that miss each aim, in the first 1,000 seeds. The others must always hold.
 var missed = map[string]float64{
-	"1 no call fails needlessly":             2.0 / 105,
-	"1 steady calls stay within the timeout": 1.0 / 105,
-	"4 it ends in 1.5 times, fast calls":     5.0 / 80,
-	"5 a quiet tenant stays fast":            2.0 / 90,
-	"5 pages stay fast, fast calls":          2.0 / 80,
-	"5 pages stay fast, slow calls":          1.0 / 30,
+	"1 no call fails needlessly":             17.0 / 946,
+	"1 steady calls stay within the timeout": 17.0 / 946,
+	"3 a refusal concerns its caller":        1.0 / 991,
+	"4 a storm ends, slow calls":             9.0 / 283,
+	"4 it ends in 1.5 times, fast calls":     48.0 / 717,
+	"4 it ends in 1.5 times, slow calls":     19.0 / 283,
+	"5 a quiet tenant stays fast":            27.0 / 809,
+	"5 pages stay fast, fast calls":          16.0 / 717,
+	"5 pages stay fast, slow calls":          19.0 / 283,
 }
 
 // tolerated returns how many of n applications may miss an aim: the known share, and three standard

@@ -145,7 +145,8 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 	}
 
 	s.history.ended(now, c, outcome)
-	switch took := max(now.Sub(c.sent), 1); {
+	took := max(now.Sub(c.sent), 1)
+	switch {
 	case outcome == Busy:
 		return s.retryAfter(now, c)
 	case outcome == Answered && s.mean == 0:
