@@ -53,7 +53,7 @@ const (
 // Key is one configured key.
 type Key struct {
 	Name   string   `conf:"name" usage:"name of the key in logs and errors, such as the name of the backend"`
-	SHA256 string   `conf:"sha256" usage:"SHA-256 hash of the key in 64 hexadecimal digits; skein keys api creates a key and its hash"`
+	SHA256 string   `conf:"sha256" usage:"SHA-256 hash of the key in 64 hexadecimal digits; skein keys api creates a key and its hash" secret:"hash"`
 	File   string   `conf:"file" usage:"file that contains the key, as an alternative to sha256; each reload reads it again. While you replace the key, it has one key in each line" secret:"file"`
 	Scopes []string `conf:"scopes" usage:"permissions of the key: publish, subscribe, inspect, disconnect, or admin for all of them"`
 	Topics []string `conf:"topics" usage:"topics that the key may use, such as lobby or room:*; omit it for all topics. A key with topics can only make calls that name a topic"`

@@ -82,3 +82,7 @@ func Amend(o *fleetv1.Overrides, paused bool) (*fleetv1.OverrideRequest, error) 
 	changed := &fleetv1.Rollout{From: r.GetFrom(), To: r.GetTo(), Rate: r.GetRate(), Paused: paused, Abort: r.GetAbort()}
 	return &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: changed}, Amend: true}, nil
 }
+
+// OverridesPause reports whether a rollout, which may be nil, moves its clients although rebalancing is paused. Only an
+// abort does, because its clients are in a group that somebody has rejected. A pause of the rollout itself stops it.
+func OverridesPause(r *fleetv1.Rollout) bool { return r.GetAbort() && !r.GetPaused() }

@@ -11,8 +11,7 @@ import (
 const (
 	// LongestCanary limits the moves of a canary, because its target gets all new clients meanwhile.
 	LongestCanary = 20 * time.Second
-	// LongestWatch is how long a canary watches its clients after the moves, if the limits of the groups differ. It
-	// includes a heartbeat of each client.
+	// LongestWatch is how long a canary watches its clients after the moves. It includes a heartbeat of each client.
 	LongestWatch = 35 * time.Second
 
 	// verdictDue is the age at which a canary without a verdict must have lost its command.

@@ -8,13 +8,20 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
+// RebalancingPaused is the reason why a canary or a rollout moves nobody during a pause of rebalancing.
+const RebalancingPaused = "rebalancing is paused"
+
+// PauseEffect says what a pause of rebalancing stops.
+const PauseEffect = "No connection moves until you resume rebalancing, except in a drain or the abort of a rollout."
+
 // Describe returns the state of the deployment. status may be nil.
 func Describe(status *fleetv1.Status, edges []*fleetv1.Edge, now time.Time) *fleetv1.RolloutState {
 	o := status.GetOverrides()
 	r := o.GetRollout()
 	canaryMoves := Canary(r) != nil && status.GetCanary().GetMoving()
 
-	s := &fleetv1.RolloutState{From: r.GetFrom(), To: r.GetTo(), Serving: serving(o, edges, canaryMoves)}
+	s := &fleetv1.RolloutState{From: r.GetFrom(), To: r.GetTo()}
+	s.Serving, s.StandIn = serving(o, edges, canaryMoves)
 	if r == nil {
 		s.Stage, s.Summary = fleetv1.RolloutStage_ROLLOUT_STAGE_NONE, "No rollout is in effect."
 		if ended := o.GetEndedRollout(); ended != nil {
@@ -38,7 +45,13 @@ func Describe(status *fleetv1.Status, edges []*fleetv1.Edge, now time.Time) *fle
 	}
 	s.Details = v.GetDetails()
 	s.Canary = Canary(r) != nil || v.GetCanary() != 0
+
+	obstacle := Obstacle(o, r, edges)
+	s.Blocked = obstacle != "" && s.GetLeft() > 0
 	s.Stage, s.Summary = stage(s, r, v, canaryMoves || isAwaited(v, now))
+	if s.GetBlocked() {
+		s.Summary += " " + obstacle
+	}
 
 	failed := s.GetStage() == fleetv1.RolloutStage_ROLLOUT_STAGE_FAILED
 	doubted := failed && !r.GetAbort() || Canary(r) != nil && s.GetStage() != fleetv1.RolloutStage_ROLLOUT_STAGE_PASSED
@@ -46,6 +59,27 @@ func Describe(status *fleetv1.Status, edges []*fleetv1.Edge, now time.Time) *fle
 	s.CanPause = !r.GetPaused() && (s.GetLeft() > 0 || r.GetAbort() || failed)
 	s.CanAbort = Of(o).GetAbortable()
 	return s
+}
+
+// Obstacle returns a sentence that says why a rollout cannot move its clients, or "". The rollout need not be stored
+// yet. One that is paused itself has no obstacle.
+func Obstacle(o *fleetv1.Overrides, r *fleetv1.Rollout, edges []*fleetv1.Edge) string {
+	const text = "The clients stay in %s for now, because %s."
+	switch {
+	case r == nil || r.GetPaused():
+		return ""
+	case !hasReadyEdge(edges, r.GetTo()):
+		return fmt.Sprintf(text, r.GetFrom(), "no edge of "+r.GetTo()+" is ready")
+	case o.GetPaused() && !OverridesPause(r):
+		return fmt.Sprintf(text, r.GetFrom(), RebalancingPaused) + " They move after: skein rebalance resume"
+	}
+	return ""
+}
+
+func hasReadyEdge(edges []*fleetv1.Edge, group string) bool {
+	return slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool {
+		return e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY && Includes(group, e.GetGroup())
+	})
 }
 
 // isAwaited reports whether the command of a canary may still deliver its verdict.
@@ -82,6 +116,8 @@ func stage(
 		return fleetv1.RolloutStage_ROLLOUT_STAGE_PAUSED, subject + " is paused."
 	case passed:
 		return fleetv1.RolloutStage_ROLLOUT_STAGE_PASSED, fmt.Sprintf("%s has passed: %s.", subject, v.GetReason())
+	case s.GetBlocked():
+		return fleetv1.RolloutStage_ROLLOUT_STAGE_RUNNING, subject + " is waiting."
 	case s.GetLeft() > 0:
 		return fleetv1.RolloutStage_ROLLOUT_STAGE_RUNNING, subject + " is running."
 	default:
@@ -99,6 +135,8 @@ func aftermath(s *fleetv1.RolloutState, r *fleetv1.Rollout) string {
 		return "The rollout is still in effect."
 	case r.GetPaused():
 		return fmt.Sprintf("The way back to %s is paused.", s.GetFrom())
+	case s.GetBlocked():
+		return fmt.Sprintf("The way back to %s is blocked.", s.GetFrom())
 	case s.GetLeft() > 0:
 		return fmt.Sprintf("The clients go back to %s.", s.GetFrom())
 	default:
@@ -106,22 +144,19 @@ func aftermath(s *fleetv1.RolloutState, r *fleetv1.Rollout) string {
 	}
 }
 
-// serving returns the group that gets the new clients, or "" if none is chosen.
-func serving(o *fleetv1.Overrides, edges []*fleetv1.Edge, canaryMoves bool) string {
+// serving returns the group that gets the new clients, or "" if none is chosen. If that group only stands in for the
+// other one, a sentence says so.
+func serving(o *fleetv1.Overrides, edges []*fleetv1.Edge, canaryMoves bool) (group, standIn string) {
 	groups := pairOf(Of(o))
 	if Held(o) && !canaryMoves {
 		groups = groups.swapped()
 	}
 
-	isReady := func(group string) bool {
-		return slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool {
-			return e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY && Includes(group, e.GetGroup())
-		})
+	if hasReadyEdge(edges, groups.chosen) || !hasReadyEdge(edges, groups.waiting) {
+		return groups.chosen, ""
 	}
-	if !isReady(groups.chosen) && isReady(groups.waiting) {
-		return groups.waiting
-	}
-	return groups.chosen
+	const text = "No edge of %s is ready, so %s gets the new clients for now."
+	return groups.waiting, fmt.Sprintf(text, groups.chosen, groups.waiting)
 }
 
 // EndedLine says why a rollout has ended.

@@ -6,6 +6,7 @@
 //	abort.go     builds the request of an abort, or explains why there is none
 //	retire.go    says when a group may be removed
 //	describe.go  has the state and the verdict of a rollout, for the command line and the dashboard
+//	options.go   describes the options in which two groups differ, also for both
 //	canary.go    says when a rollout may begin with a canary, and which edges move its clients
 //	unnamed.go   says when a rollout takes the edges without a group for blue
 //	stored.go    reads and writes the choice in overrides, and derives it if they have none

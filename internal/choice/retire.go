@@ -10,6 +10,7 @@ import (
 // CheckRetire returns an error if the fleet relies on a group, so that its edges must not be removed.
 func CheckRetire(o *fleetv1.Overrides, edges []*fleetv1.Edge, group string) error {
 	c := Of(o)
+	serves, _ := serving(o, edges, false)
 	switch {
 	case Held(o) && (group == c.GetChosen() || group == c.GetWaiting()):
 		return fmt.Errorf("the rollout from %s to %s is paused, so it needs both groups; complete it, or run: "+
@@ -18,7 +19,7 @@ func CheckRetire(o *fleetv1.Overrides, edges []*fleetv1.Edge, group string) erro
 		return fmt.Errorf("%s is the chosen group, because the rollout to %s was aborted", group, c.GetWaiting())
 	case group == c.GetChosen():
 		return fmt.Errorf("%s is the chosen group; see: skein rollout status", group)
-	case group == serving(o, edges, false):
+	case group == serves:
 		return fmt.Errorf("%s gets the new clients, because no edge of %s is ready", group, c.GetChosen())
 	}
 	return nil

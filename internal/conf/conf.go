@@ -12,7 +12,8 @@
 // have the name of this field as a prefix: "limits" and "frame" make --limits-frame and
 // limits_frame. The value of a field with the tag secret:"true" is never printed, and
 // neither is the password in a URL of any option. With secret:"file", the value is printed
-// only if it looks like the name of a file. The tag explicit:"FIELD" names a boolean field that
+// only if it looks like the name of a file. With secret:"hash", it is printed, but [Public] hides it like the others.
+// The tag explicit:"FIELD" names a boolean field that
 // becomes true if any source sets the option, even to its default. With omit:"empty", [YAML] leaves out an
 // empty value, which another program that reads the file would reject. short:"o" adds the flag -o.
 //

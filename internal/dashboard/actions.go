@@ -32,12 +32,16 @@ type arguments struct {
 	Payload    json.RawMessage `json:"payload,omitempty"`
 	Node       string          `json:"node,omitempty"`
 	Level      string          `json:"level,omitempty"`
-	Minutes    int             `json:"minutes,omitempty"`
+	Minutes    float64         `json:"minutes,omitempty"`
 	Basis      string          `json:"basis,omitempty"` // of the effect that the user has seen
 }
 
 // duration is how long a temporary change applies.
-func (a *arguments) duration() time.Duration { return time.Duration(max(a.Minutes, 1)) * time.Minute }
+func (a *arguments) duration() time.Duration {
+	const most = 1e6 // far more than any process accepts, and no overflow
+	minutes := max(min(cmp.Or(a.Minutes, 1), most), -most)
+	return time.Duration(minutes * float64(time.Minute)).Round(time.Second)
+}
 
 // action is something that a user can change.
 type action struct {

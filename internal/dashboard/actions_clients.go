@@ -145,38 +145,6 @@ func publish(ctx context.Context, f Fleet, a *arguments) (string, error) {
 	return "Published through router " + resp.GetOwner() + ".", err
 }
 
-func traceEffect(_ context.Context, _ Fleet, a *arguments) (effect, error) {
-	return effect{
-		Title: "Trace the messages of " + a.Topic + "?", Button: "Start tracing",
-		Text: fmt.Sprintf("Skein records a trace of each message for %s. Clients notice nothing.", a.duration()),
-	}, nil
-}
-
-func trace(ctx context.Context, f Fleet, a *arguments) (string, error) {
-	nodes, err := f.nodes(ctx)
-	if err != nil {
-		return "", err
-	}
-
-	ratio := 1.0
-	changed := 0
-	var errs []error
-	for _, n := range nodes {
-		if n.role == "presence" {
-			continue // messages do not enter the fleet there
-		}
-
-		_, err := call(ctx, n.connect, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.SetSampling,
-			&adminv1.SetSamplingRequest{Node: n.id, Topics: a.Topic, Ratio: &ratio, Duration: durationpb.New(a.duration())})
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %s", n.id, reason(err)))
-			continue
-		}
-		changed++
-	}
-	return fmt.Sprintf("Services that record traces: %d.", changed), errors.Join(errs...)
-}
-
 func logLevelEffect(_ context.Context, _ Fleet, a *arguments) (effect, error) {
 	return effect{
 		Title: fmt.Sprintf("Change the log level of %s to %s?", a.Node, a.Level), Button: "Change the log level",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/apikey"
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/display"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -94,7 +95,7 @@ func undrain(ctx context.Context, f Fleet, a *arguments) (string, error) {
 func pauseEffect(context.Context, Fleet, *arguments) (effect, error) {
 	return effect{
 		Title: "Pause rebalancing?", Button: "Pause rebalancing",
-		Text: "No connection moves until you resume it. Drains continue.",
+		Text: choice.PauseEffect,
 		Rows: [][2]string{{"New clients", "All edges get the same share of them, unless their group waits for a rollout."}},
 	}, nil
 }

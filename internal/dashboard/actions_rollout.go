@@ -38,7 +38,9 @@ func rolloutAction(command func(*arguments) []string, plan planStep) action {
 		if err != nil {
 			return step{}, err
 		}
-		return plan(d, a)
+
+		s, err := plan(d, a)
+		return d.withObstacle(s), err
 	}
 
 	describe := func(ctx context.Context, f Fleet, a *arguments) (effect, error) {
@@ -73,6 +75,14 @@ func (f Fleet) deployment(ctx context.Context) (deployment, error) {
 	edges := list.GetFleet().GetEdges()
 	state := choice.Describe(status.GetStatus(), edges, time.Now())
 	return deployment{state, status.GetStatus().GetOverrides(), edges}, nil
+}
+
+// withObstacle replaces what a step promises if its clients could not move now.
+func (d deployment) withObstacle(s step) step {
+	if obstacle := choice.Obstacle(d.overrides, s.request.GetRollout(), d.edges); obstacle != "" {
+		s.Text, s.done = obstacle, "The change is stored. "+obstacle
+	}
+	return s
 }
 
 // groups identifies the deployment, and its direction.

@@ -92,7 +92,7 @@ func Examine(f Fleet) []Finding {
 	checks := []func(Fleet) []Finding{
 		reach, redundancy, deliveries, queues, views, elections, attachments, readiness, planners, warnings, polls, overrides, clocks, versions,
 		options, mixedRules, services, gossip, ambiguousIDs, openPresence, ignoredSettings, unlisted,
-		strayClients, openChoice, absentClients,
+		strayClients, openChoice, absentClients, unevenValues,
 	}
 	if f.single() { // it has no process to compare with, or to move clients to
 		checks = []func(Fleet) []Finding{deliveries, queues, readiness, overrides, overload}

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/checks"
-	"github.com/skein-mesh/skein/internal/namespace"
 )
 
 // access is what a call has shown about the protection of a member.
@@ -32,7 +31,7 @@ func openPresence(f Fleet) []Finding {
 	protected := slices.ContainsFunc(f.Routers, func(r Member) bool { return r.access.refused })
 	withTLS := slices.ContainsFunc(f.members(), func(m Member) bool { return m.access.tls })
 	for _, r := range f.Rules {
-		switch needsKey := namespace.ReadRules(r.Digests).NeedsAPIKey(); {
+		switch needsKey := r.hasElements("api_keys"); {
 		case r.Service == "router":
 			protected = protected || needsKey
 		case r.Service == "presence" && !needsKey:

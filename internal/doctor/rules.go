@@ -9,35 +9,54 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/checks"
-	"github.com/skein-mesh/skein/internal/namespace"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// Rules are the reloadable options that one process runs with.
+// Rules are the options that one process runs with.
 type Rules struct {
 	ID      string
-	Service string            // "edge", "router" or "presence"
-	Group   string            // of an edge
-	Loaded  time.Time         // when they last changed
-	Digests map[string]string // by key, as in [adminv1.Configuration]
+	Service string // "edge", "router" or "presence"
+	Version string
+	Group   string    // of an edge
+	Loaded  time.Time // when they last changed
+
+	// These are as in [adminv1.Configuration]. Only the digests show that two secrets differ.
+	Digests, Fixed, Values map[string]string
+	ConnectInFile          string // of a router
+}
+
+// RulesOf returns the options that a process has reported. node may be nil.
+func RulesOf(id, group string, node *adminv1.NodeInfo) Rules {
+	c := node.GetConfiguration()
+	r := Rules{
+		ID: id, Service: node.GetService(), Version: node.GetVersion(), Group: group, Loaded: c.GetLoaded().AsTime(),
+		Digests: c.GetRules(), Fixed: c.GetFixed(), Values: c.GetValues(),
+	}
+	if r.Service == "router" {
+		r.ConnectInFile = c.GetConnectInFile()
+	}
+	return r
 }
 
 // addRules adds the rules of a process. One that has not responded has none.
 func addRules(f *Fleet, id, group string, node *adminv1.NodeInfo) {
-	if c := node.GetConfiguration(); len(c.GetRules()) > 0 {
-		digests := maps.Clone(c.GetRules())
-		if connect := c.GetConnectInFile(); connect != "" && node.GetService() == "router" {
-			digests[namespace.ConnectInFile] = connect
-		}
-		f.Rules = append(f.Rules, Rules{id, node.GetService(), group, c.GetLoaded().AsTime(), digests})
+	if r := RulesOf(id, group, node); len(r.Digests) > 0 {
+		f.Rules = append(f.Rules, r)
 	}
+}
+
+// hasElements reports whether a list of mappings is not empty.
+func (r Rules) hasElements(option string) bool {
+	isElement := func(key string) bool { return strings.HasPrefix(key, option+"[") }
+	return slices.ContainsFunc(slices.Collect(maps.Keys(r.Digests)), isElement)
 }
 
 // Comparison is the result for some processes with equal rules.
 type Comparison struct {
-	IDs    []string `json:"nodes"`
-	Keys   []string `json:"keys"`   // in which they differ from the majority; empty if there is none
-	Others []string `json:"others"` // ids of the majorities for these keys
+	IDs     []string          `json:"nodes"`
+	Keys    []string          `json:"keys"`              // in which they differ from the majority; may be empty
+	Others  []string          `json:"others"`            // ids of the majorities for these keys
+	Changes map[string]string `json:"changes,omitempty"` // the values of those keys, as [Contrast] describes them
 }
 
 // Compare finds the keys in which each process differs from most of the processes that should
@@ -59,7 +78,7 @@ func Compare(rules []Rules) []Comparison {
 	all := make([]Comparison, len(variants))
 	for i, v := range variants {
 		slices.Sort(v.ids)
-		all[i] = Comparison{v.ids, v.keys, slices.Sorted(maps.Keys(v.others))}
+		all[i] = Comparison{v.ids, v.keys, slices.Sorted(maps.Keys(v.others)), v.changes}
 	}
 	return all
 }
@@ -69,25 +88,30 @@ func Compare(rules []Rules) []Comparison {
 type variant struct {
 	Rules // Loaded is the latest of the processes
 
-	ids    []string
-	keys   []string
-	others map[string]bool
+	ids     []string
+	keys    []string
+	others  map[string]bool
+	changes map[string]string
 }
 
 func variantsOf(rules []Rules) []*variant {
 	var all []*variant
 	for _, r := range rules {
 		i := slices.IndexFunc(all, func(v *variant) bool {
-			return v.Service == r.Service && v.Group == r.Group && maps.Equal(v.Digests, r.Digests)
+			sameKind := v.Service == r.Service && v.Group == r.Group
+			return sameKind && v.ConnectInFile == r.ConnectInFile && maps.Equal(v.Digests, r.Digests)
 		})
 		if i < 0 {
 			i = len(all)
-			all = append(all, &variant{Rules: r, others: map[string]bool{}})
+			all = append(all, &variant{Rules: r, others: map[string]bool{}, changes: map[string]string{}})
 		}
 
 		all[i].ids = append(all[i].ids, r.ID)
 		if r.Loaded.After(all[i].Loaded) {
 			all[i].Loaded = r.Loaded
+		}
+		if all[i].Values == nil { // equal digests stand for equal values
+			all[i].Values = r.Values
 		}
 	}
 	return all
@@ -106,7 +130,8 @@ func vote(key ruleKey, circle []*variant) {
 	byVotesThenAge := func(a, b *variant) int {
 		return cmp.Or(cmp.Compare(votes[key.value(a.Rules)], votes[key.value(b.Rules)]), a.Loaded.Compare(b.Loaded))
 	}
-	common := key.value(slices.MaxFunc(circle, byVotesThenAge).Rules)
+	majority := slices.MaxFunc(circle, byVotesThenAge).Rules
+	common := key.value(majority)
 
 	for _, v := range circle {
 		if key.value(v.Rules) == common || slices.Contains(v.keys, key.element) { // a missing element explains its keys
@@ -114,6 +139,9 @@ func vote(key ruleKey, circle []*variant) {
 		}
 
 		v.keys = append(v.keys, key.text)
+		if change := Contrast(key.text, []Rules{v.Rules}, []Rules{majority}); change != "" {
+			v.changes[key.text] = change
+		}
 		for _, other := range circle {
 			if key.value(other.Rules) == common {
 				for _, id := range other.ids {
@@ -170,7 +198,7 @@ func (k ruleKey) circle(r Rules) (string, bool) {
 	usedByBoth := k.field == "handler" || strings.HasPrefix(k.field, "history.")
 	needsElement := k.field != "" || k.option == "mounts"
 	switch {
-	case r.Digests[k.option] == "", k.option == namespace.ConnectInFile: // another service or version
+	case r.Digests[k.option] == "": // another service or version
 		return "", false
 	case perProcess, strings.HasPrefix(k.option, "trace_"):
 		return "", false // operators set them for single processes
@@ -198,6 +226,7 @@ func mixedRules(f Fleet) []Finding {
 		}
 
 		var allowed strings.Builder
+		allowed.WriteString(c.values())
 		weak = slices.DeleteFunc(weak, func(w weakness) bool {
 			if w.involves(c) {
 				allowed.WriteString(w.sentence())
@@ -219,6 +248,18 @@ func mixedRules(f Fleet) []Finding {
 // String describes a difference in one line.
 func (c Comparison) String() string {
 	return fmt.Sprintf("the rules of %s differ from those of %s: %s", some(c.IDs, 10), some(c.Others, 3), some(c.Keys, 10))
+}
+
+// values returns a sentence with the differing values and a space, or "" if they are secret or unknown.
+func (c Comparison) values() string {
+	var all []string
+	for _, key := range slices.Sorted(maps.Keys(c.Changes)) {
+		all = append(all, key+": "+c.Changes[key])
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return "The values are " + some(all, 10) + ". "
 }
 
 // some lists the first names.

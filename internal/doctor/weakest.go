@@ -16,11 +16,11 @@ type weakness struct {
 	omitted bool // they are edges with the built-in namespaces, and their routers have rules
 }
 
-// weaknesses compares each process with the others.
+// weaknesses compares each process with the others. One that reports no values allows nothing, and restricts nothing.
 func weaknesses(variants []*variant) []weakness {
 	rules := make([]namespace.Rules, len(variants))
 	for i, v := range variants {
-		rules[i] = namespace.ReadRules(v.Digests)
+		rules[i] = namespace.ReadRules(v.Values, v.ConnectInFile)
 	}
 
 	found := map[string]weakness{}
@@ -31,7 +31,9 @@ func weaknesses(variants []*variant) []weakness {
 			case i == j, v.Service != "edge":
 			case other.Service == "edge":
 				allowed.AddEdge(rules[i], rules[j])
-				allowed.AddGroup(rules[i], rules[j])
+				if sameTokenKeys(v.Rules, other.Rules) { // groups with different keys have different clients
+					allowed.AddTokens(rules[i], rules[j])
+				}
 			case other.Service == "router":
 				allowed.AddRouter(rules[i], rules[j])
 				restricted = restricted || rules[j].Restricts()
@@ -53,6 +55,11 @@ func weaknesses(variants []*variant) []weakness {
 		all = append(all, found[text])
 	}
 	return all
+}
+
+func sameTokenKeys(a, b Rules) bool {
+	differs := func(key string) bool { return a.Digests[key] != b.Digests[key] }
+	return !slices.ContainsFunc([]string{"token_secrets", "token_keys", "token_jwks"}, differs)
 }
 
 // involves reports whether a process of w is on either side of a difference.

@@ -51,9 +51,9 @@ func (a Allowances) AddEdge(edge, other Rules) {
 // AddRouter adds what an edge allows beyond the rules of a router.
 func (a Allowances) AddRouter(edge, router Rules) {
 	a.addTopics(edge, router, false)
-	unasked := edge.digests["connect_handler"] == digestOf("") && router.differs("connect_handler", digestOf(""))
-	if router.wantsLogin() && edge.connect["/socket"] == "open" {
-		a.add(true, "anybody can connect, although the file of the routers has connect: %s", router.digests[ConnectInFile])
+	unasked := edge.has("connect_handler", "") && router.differs("connect_handler", "")
+	if router.connectInFile != "" && edge.connect["/socket"] == "open" {
+		a.add(true, "anybody can connect, although the file of the routers has connect: %s", router.connectInFile)
 		return
 	}
 	a.add(unasked && edge.admitsGuests(), "anybody can connect, and the connect_handler of the routers is not called")
@@ -61,43 +61,42 @@ func (a Allowances) AddRouter(edge, router Rules) {
 
 // AddOptions adds what the other options of a process allow beyond those of one that should be equal.
 func (a Allowances) AddOptions(r, other Rules) {
-	a.addTokens(r, other)
+	a.AddTokens(r, other)
 	a.addOpen(r, other, []openOption{
-		{"api_keys", digestOf([]option[string]{}), "callers need no API key (api_keys)"},
-		{"check_origin", digestOf([]string{"off"}), "pages of every origin can connect (check_origin: off)"},
-		{"supabase_keys", digestOf([]string{}), "Supabase clients can use any API key (supabase_keys)"},
+		{"api_keys", "", "callers need no API key (api_keys)"},
+		{"check_origin", "off", "pages of every origin can connect (check_origin: off)"},
+		{"supabase_keys", "", "Supabase clients can use any API key (supabase_keys)"},
 	})
 }
 
-// AddGroup adds the tokens that an edge accepts beyond those of an edge in another group. Groups with different keys
-// have different clients.
-func (a Allowances) AddGroup(r, other Rules) {
-	same := func(key string) bool { return other.digests[key] == "" || !r.differs(key, other.digests[key]) }
-	if same("token_secrets") && same("token_keys") && same("token_jwks") {
-		a.addTokens(r, other)
-	}
-}
-
-func (a Allowances) addTokens(r, other Rules) {
+// AddTokens adds the tokens that an edge accepts beyond those of another edge with the same keys.
+func (a Allowances) AddTokens(r, other Rules) {
 	a.addOpen(r, other, []openOption{
-		{"token_audience", digestOf([]string{}), "tokens for any audience are valid (token_audience)"},
-		{"token_issuer", digestOf(""), "tokens of any issuer are valid (token_issuer)"},
-		{"token_require_exp", digestOf(false), "tokens that never expire are valid (token_require_exp)"},
+		{"token_audience", "", "tokens for any audience are valid (token_audience)"},
+		{"token_issuer", "", "tokens of any issuer are valid (token_issuer)"},
+		{"token_require_exp", "false", "tokens that never expire are valid (token_require_exp)"},
 	})
 }
 
-// openOption has the digest with which an option restricts nothing, and says what that allows.
+// openOption has the value with which an option restricts nothing, and says what that allows.
 type openOption struct{ key, open, sentence string }
 
 func (a Allowances) addOpen(r, other Rules, options []openOption) {
 	for _, o := range options {
-		a.add(r.digests[o.key] == o.open && other.differs(o.key, o.open), o.sentence)
+		a.add(r.has(o.key, o.open) && other.differs(o.key, o.open), o.sentence)
 	}
 }
 
-// differs reports whether the process has the option key, with a value whose digest is not the given one.
-func (r Rules) differs(key, digest string) bool {
-	return r.digests[key] != "" && r.digests[key] != digest
+// has reports whether the process has the option key, with the given value.
+func (r Rules) has(key, value string) bool {
+	own, reported := r.values[key]
+	return reported && own == value
+}
+
+// differs reports whether the process has the option key, with another value than the given one.
+func (r Rules) differs(key, value string) bool {
+	own, reported := r.values[key]
+	return reported && own != value
 }
 
 func (r Rules) admitsGuests() bool {
@@ -110,7 +109,7 @@ var wildcard = regexp.MustCompile(`\{[^{}]*\}|\*`)
 // addTopics compares the rules for one topic of each namespace of both lists. complete says that the other process
 // rejects the topics that it does not list.
 func (a Allowances) addTopics(edge, other Rules, complete bool) {
-	if edge.namespaces == nil || other.namespaces == nil || edge.digests["namespaces"] == other.digests["namespaces"] {
+	if edge.namespaces == nil || other.namespaces == nil {
 		return
 	}
 

@@ -13,6 +13,8 @@
 //
 // These are read only because of 0.15.0:
 //
+//   - The numbers of rejected joins, from which skein rollout estimates a missing Activity.rejected_joiners. See
+//     lacksJoiners in its package rebalance.
 //   - A file that is in token_keys as well as in token_secrets, see sources of package token. 0.15.0 finds its secrets
 //     only in the former, so a fleet sets both while it rolls.
 //   - The note DoubtfulSecret of package checks, which only such a process reports.

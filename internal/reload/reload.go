@@ -121,6 +121,7 @@ func (r *Reloader[C]) Attach(tel *telemetry.Telemetry, targets ...Target[C]) err
 	s.connect = connectIn(r.file)
 	s.sources = sourcesOf(r.own(r.running))
 	s.rules, r.secrets = r.rules(r.running)
+	s.values = r.values(r.running)
 	for _, t := range targets {
 		s.fixed = append(s.fixed, conf.Fixed(t.options(r.running)))
 	}
@@ -259,6 +260,7 @@ func (r *Reloader[C]) apply(ctx context.Context, next C, s *state) ([]string, er
 	r.running, r.secrets = next, secrets
 	r.tel.Level.Configure(r.own(next).LogLevel)
 	s.rules, s.watched = rules, r.own(next).WatchConfig
+	s.values = r.values(next)
 	if len(changed) > 0 {
 		s.loaded = time.Now()
 	}
@@ -280,6 +282,14 @@ func (r *Reloader[C]) rules(cfg C) (rules []map[string]string, secrets map[strin
 		}))
 	}
 	return rules, secrets
+}
+
+// values returns what each service reports about the values of its options.
+func (r *Reloader[C]) values(cfg C) (values []map[string]string) {
+	for _, t := range r.targets {
+		values = append(values, conf.Public(t.options(cfg)))
+	}
+	return values
 }
 
 // differences returns the most specific keys whose digests differ.

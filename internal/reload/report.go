@@ -23,6 +23,7 @@ type state struct {
 	loaded   time.Time
 	rules    []map[string]string // for each target
 	fixed    []map[string]string // likewise
+	values   []map[string]string // likewise
 	restart  []string            // changed options that need a restart
 	problem  string              // why the latest reload failed
 	secrets  string              // why a changed file of secrets was rejected
@@ -82,7 +83,7 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 	c := &adminv1.Configuration{
 		File: strings.ToValidUTF8(s.file, "?"), Watched: s.watched, Loaded: timestamppb.New(s.loaded),
 		Problem: cmp.Or(s.problem, s.secrets), NeedsRestart: s.restart, Rules: s.rules[v.target],
-		ConnectInFile: s.connect, Sources: s.sources, Fixed: s.fixed[v.target],
+		ConnectInFile: s.connect, Sources: s.sources, Fixed: s.fixed[v.target], Values: s.values[v.target],
 	}
 
 	var findings []*adminv1.Finding

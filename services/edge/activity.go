@@ -16,7 +16,7 @@ func (e *Edge) activity() *fleetv1.Activity {
 	delivery := e.uplink.Latency()
 	pushes, pushers := e.clients.failedPushes()
 	return &fleetv1.Activity{
-		Closed: e.clients.closed(), RejectedJoins: e.clients.rejectedJoins(),
+		Closed: e.clients.closed(), RejectedJoins: e.clients.rejectedJoins(), RejectedJoiners: new(e.clients.joiners()),
 		RejectedSockets: e.rejections("socket refused"), JoinRejections: e.rejections("join refused"),
 		FailedPushes: pushes, FailedPushers: pushers, RefusedConnections: e.rejections("connection refused"),
 		DeliveryP50Ms: delivery.Quantile(0.5), DeliveryP99Ms: delivery.Quantile(0.99),
@@ -59,6 +59,14 @@ func (cs *clients) rejectedJoins() (all reasonCounts) {
 		}
 	}
 	return all
+}
+
+// joiners counts the connections on all mounts that lack a topic because its join was rejected.
+func (cs *clients) joiners() (n uint64) {
+	for _, m := range cs.mounts {
+		n += m.sessions.RejectedJoiners()
+	}
+	return n
 }
 
 // failedPushes counts the pushes that rules and limits have hit on all mounts, and their connections.

@@ -149,9 +149,9 @@ func TestPipelineRejectsGreensThatAdmitTheirClients(t *testing.T) {
 	}
 
 	for _, a := range []attempt{
-		{"small frames", []string{"--max-frame-size=1KiB"}, canary, "with too_big; compare its max_frame_size"},
-		{"a low rate", []string{"--pushes-per-second=1"}, canary, "with rate_limited; compare its pushes_per_second"},
-		{"few sockets", []string{"--sockets-per-ip=2"}, canary, "with address; compare its sockets_per_ip"},
+		{"small frames", []string{"--max-frame-size=1KiB"}, canary, "with too_big"},
+		{"a low rate", []string{"--pushes-per-second=1"}, canary, "with rate_limited"},
+		{"few sockets", []string{"--sockets-per-ip=2"}, canary, "with address"},
 		{"small messages", []string{"--max-fragmented-message-size=1KiB", "--max-frame-size=1KiB"}, plain, "green closes"},
 		{"other events", namespaces(roomHistory+", client_events: [typed]", d.handler), plain, "green fails the pushes"},
 	} {

@@ -75,15 +75,15 @@ func TestVerdicts(t *testing.T) {
 		{"canary above the clients", 2, flawless, usual, canary, true, "The canary moves 2 clients"},
 		{"canary beside strays", 30, flawless, strays, canary, true, "with origin_refused, as blue does too"},
 		{"canary of hidden tabs", 30, flawless, hidden, canary, false, "could not tell"},
-		{"canary with a wrong origin", 30, wrongOrigin, churn, canary, false, "compare its check_origin with blue"},
-		{"canary with broken joins", 30, brokenJoins, usual, canary, false, "rejects the joins of its clients"},
-		{"canary with a short idle timeout", 30, shortIdle, usual, canary, false, "compare its idle_timeout with blue"},
+		{"canary with a wrong origin", 30, wrongOrigin, churn, canary, false, "with origin_refused."},
+		{"canary with broken joins", 30, brokenJoins, usual, canary, false, "rejects the joins of 5 of 5 clients"},
+		{"canary with a short idle timeout", 30, shortIdle, usual, canary, false, "idle_timeout: 8s instead of"},
 		{"canary with a harmless limit", 30, largeFrames, usual, canary, true, "in these options:\n  max_fragmented"},
 		{"canary beside misbehaving clients", 30, largeFrames, misbehaving, canary, true, "too_big, as blue does too"},
-		{"canary with small frames beside them", 30, smallFrames, misbehaving, canary, false, "its max_frame_size"},
+		{"canary with small frames beside them", 30, smallFrames, misbehaving, canary, false, "max_frame_size: 1KiB"},
 		{"misbehaving clients", 30, largeFrames, misbehaving, "", true, "too_big, as blue does too"},
 		{"no clients", 0, flawless, usual, "", true, "has the same options"},
-		{"a short idle timeout", 30, shortIdle, usual, "", false, "closes the connections of its clients"},
+		{"a short idle timeout", 30, shortIdle, usual, "", false, "green closes or loses"},
 		{"a harmless limit", 30, largeFrames, usual, "", true, "green has 30"},
 		{"hidden tabs and strays", 30, flawless, func(o *operator) { strays(o); hidden(o) }, "", true, "no connections left"},
 		{"slowly beside strays", 30, flawless, strays, " --rate 1", true, "no connections left"},
@@ -172,9 +172,61 @@ func TestDrainEndsACanary(t *testing.T) {
 	})
 }
 
+func TestVerdictNamesAPauseOfRebalancing(t *testing.T) {
+	for _, seconds := range []int{0, 2, 5} {
+		twoGroups(t, 30, flawless, func(o *operator) {
+			j := o.begin(toGreen+" --canary 20", "green", nil)
+			o.wait(seconds)
+			o.command("rebalance pause")
+			o.finishes(j, false, "because an operator has paused rebalancing")
+			o.wait(2)
+			o.wantOn("blue", 30, 30)
+		})
+	}
+}
+
+func TestAbortMovesTheClientsBackWhileRebalancingIsPaused(t *testing.T) {
+	twoGroups(t, 60, flawless, func(o *operator) {
+		o.command(toGreen + " --rate 4")
+		o.wait(14)
+		o.command("rebalance pause")
+		o.wait(3)
+		o.wantOn("green", 10, 50)
+		if out, _ := o.skein("rollout", "status"); !strings.Contains(out, "because rebalancing is paused") {
+			o.fail("the status does not name the pause:\n%s", out)
+		}
+
+		o.add("blue", "") // only a rebalance would move the clients of blue to it
+		before := o.visitors.now()
+		o.finishes(o.begin("rollout abort", "blue", nil), true, "green has no connections left")
+		o.wait(20)
+		o.wantOn("blue", 60, 60)
+
+		for i, c := range o.visitors.now() {
+			if o.groups[before[i].edge] == "blue" && !c.opened.Equal(before[i].opened) {
+				o.fail("client %d of blue has reconnected", i)
+			}
+		}
+		if status, _ := o.status(); !status.Overrides.Paused {
+			o.fail("the abort has ended the pause")
+		}
+	})
+}
+
+func TestLostGreenDoesNotBlameTheLoadBalancer(t *testing.T) {
+	twoGroups(t, 100, flawless, func(o *operator) {
+		o.finishes(o.begin(toGreen, "green", nil), true, "")
+		o.crash(o.edgesOf("green")[0])
+		o.wait(5)
+		if out, _ := o.skein("rebalance", "status"); strings.Contains(out, "ignore the weights") {
+			o.fail("got %s", out)
+		}
+	})
+}
+
 func TestCanaryFollowsAFailedOneAtOnce(t *testing.T) {
 	twoGroups(t, 30, brokenJoins, func(o *operator) {
-		o.finishes(o.begin(toGreen+" --canary 5", "green", nil), false, "namespaces")
+		o.finishes(o.begin(toGreen+" --canary 5", "green", nil), false, "join_unmatched")
 		o.command("rollout pause")
 		o.test(o.edgesOf("green")[0], 3) // their drain begins a cooldown
 		o.wait(2)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/conf"
@@ -22,6 +23,15 @@ const (
 	shortIdle        flaw = "short idle timeout"
 	lowRate          flaw = "low rate"     // throttles visitors that talk
 	largeFrames      flaw = "large frames" // harms nobody
+
+	// These are faults of a build or of the network, which no option shows. They need the customers of a [shop].
+	garbledReplies flaw = "garbled replies"
+	lostUser       flaw = "lost user"
+	cutSockets     flaw = "cut sockets" // after 15 s
+	deniedPushes   flaw = "denied pushes"
+	badHeartbeats  flaw = "bad heartbeats" // the edge cannot read them, and closes the socket
+	lostTenant     flaw = "lost tenant"    // the handler fails for two thirds of the customers
+	littleMemory   flaw = "little memory"  // the edge is full with five clients
 )
 
 func (f flaw) harmless() bool { return f == flawless || f == largeFrames }
@@ -33,7 +43,14 @@ func (f flaw) configure(cfg *edge.Config) reportedOptions {
 	good := describeOptions(cfg)
 
 	switch f {
-	case flawless:
+	case flawless, garbledReplies, lostUser, cutSockets, badHeartbeats, lostTenant:
+	case deniedPushes:
+		cfg.Namespaces = slices.Clone(cfg.Namespaces)
+		for i := range cfg.Namespaces {
+			cfg.Namespaces[i].Push = namespace.PushDeny
+		}
+	case littleMemory:
+		cfg.MaxConnections = 5
 	case wrongOrigin:
 		cfg.CheckOrigin = []string{"https://staging.example"}
 	case missingNamespace, brokenJoins:
@@ -50,7 +67,7 @@ func (f flaw) configure(cfg *edge.Config) reportedOptions {
 		cfg.MaxMessageSize *= 2
 	}
 
-	if f == brokenJoins {
+	if f == brokenJoins || f == deniedPushes || f == littleMemory {
 		return good
 	}
 	return describeOptions(cfg)
@@ -60,7 +77,8 @@ func (f flaw) configure(cfg *edge.Config) reportedOptions {
 type reportedOptions struct{ *adminv1.Configuration }
 
 func describeOptions(cfg *edge.Config) reportedOptions {
-	return reportedOptions{&adminv1.Configuration{Rules: conf.Rules(cfg, func(path string) string { return path })}}
+	rules := conf.Rules(cfg, func(path string) string { return path })
+	return reportedOptions{&adminv1.Configuration{Rules: rules, Values: conf.Public(cfg)}}
 }
 
 func (r reportedOptions) Describe() (*adminv1.Configuration, []*adminv1.Finding) {

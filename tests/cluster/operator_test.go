@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/cli"
+	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/services/edge"
 )
 
@@ -45,9 +46,9 @@ type operator struct {
 const operatorHost = "10.8.0.2"
 
 // operate runs f with a fleet that has a router and presence instances, but no edge yet.
-func operate(t *testing.T, seed uint64, instances int, f func(*operator)) {
+func operate(t *testing.T, seed uint64, instances int, f func(*operator), more ...namespace.Namespace) {
 	t.Helper()
-	s := size{routers: 1, presence: instances, seed: seed, planning: quick(), delay: 3 * time.Second}
+	s := size{routers: 1, presence: instances, seed: seed, planning: quick(), delay: 3 * time.Second, more: more}
 	run(t, s, func(c *fleet) {
 		b := &balancer{fleet: c, servers: map[string]*server{}}
 		o := &operator{

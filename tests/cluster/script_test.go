@@ -37,7 +37,7 @@ func TestThrottledClientsReturnFromAFailedCanary(t *testing.T) {
 		o.wait(11)
 
 		j := o.begin(tryGreen, "green", nil)
-		o.finishes(j, false, "with rate_limited; compare its pushes_per_second")
+		o.finishes(j, false, "s with rate_limited")
 		o.finishes(j, false, "waits for clients with pending requests")
 		o.wait(2)
 		o.wantOn("blue", 10, 10)

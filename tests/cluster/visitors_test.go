@@ -22,9 +22,11 @@ type visitors struct {
 	running  sync.WaitGroup
 	others   []context.CancelFunc // of the strays, and of the goroutines that replace clients
 	testers  []context.CancelFunc
+	shop     *shop // if set, the ordinary clients are its customers
 
 	mu       sync.Mutex // guards the fields below, and those of the clients
 	clients  []*visitor // the ordinary ones, the oldest first
+	arrived  int        // of these, since the start
 	strays   int
 	slowness time.Duration // after a move, clients wait for up to this time
 	delays   int
@@ -38,6 +40,7 @@ type visitors struct {
 // visitor is an ordinary client.
 type visitor struct {
 	leave  context.CancelFunc
+	number int
 	hidden bool // it does not return after its socket has closed
 
 	misbehaves bool // it is no ordinary client, and no record has it
@@ -65,7 +68,8 @@ func (v *visitors) arrive(n int) {
 	defer v.mu.Unlock()
 	for range n {
 		ctx, cancel := context.WithCancel(context.Background())
-		c := &visitor{leave: cancel}
+		v.arrived++
+		c := &visitor{leave: cancel, number: v.arrived}
 		v.clients = append(v.clients, c)
 		v.running.Go(func() { v.roam(ctx, c, appOrigin) })
 	}
@@ -292,6 +296,10 @@ func (v *visitors) hold(ctx context.Context, conn net.Conn, c *visitor, origin s
 	write := func(op wsframe.Opcode, payload []byte) {
 		conn.Write(wsframe.AppendClient(nil, op, true, [4]byte{1, 2, 3, 4}, payload))
 	}
+	if v.shop != nil {
+		return true, v.shop.serve(ctx, v, c, conn, read)
+	}
+
 	send := func(text string) func() { return func() { write(wsframe.Text, []byte(text)) } }
 	join := time.AfterFunc(0, send(`["1","1","room:1","phx_join",{}]`))
 	defer join.Stop()

@@ -78,7 +78,7 @@ func TestPipeline(t *testing.T) {
 		good         bool
 		output, runs string
 	}{
-		{`{"settings": {"check_origin": "https://staging.example"}}`, "", false, "its check_origin", "skein-edge"},
+		{`{"settings": {"check_origin": "https://staging.example"}}`, "", false, "origin_refused", "skein-edge"},
 		{
 			`{"settings": {"namespaces": [{"topics": "feed:*", "join": "open", "push": "deny"}]}}`,
 			"", false, "unmatched topic", "skein-edge",

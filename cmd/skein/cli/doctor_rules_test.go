@@ -8,7 +8,6 @@ import (
 
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/doctor"
-	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/services/edge"
 	"github.com/skein-mesh/skein/services/router"
 )
@@ -36,6 +35,7 @@ func fleetWith(t *testing.T, processes ...string) (f doctor.Fleet) {
 			t.Fatal(err)
 		}
 		rules.Group, rules.Digests = asEdge.Group, conf.Rules(cfg, func(string) string { return "" })
+		rules.Fixed, rules.Values = conf.Fixed(cfg), conf.Public(cfg)
 		f.Rules = append(f.Rules, rules)
 	}
 	return f
@@ -70,7 +70,7 @@ func TestDoctorNamesPresenceWithoutTheAPIKeysOfTheRouters(t *testing.T) {
 		want             int
 	}{{keys, "", 1}, {keys, keys, 0}, {"", "", 0}} {
 		f := fleetWith(t, "r1"+c.router, "p1"+c.presence)
-		f.Rules[1].Service = "presence" // its api_keys have the same digest
+		f.Rules[1].Service = "presence"
 		if got := verdicts(f); strings.Count(got, "need none") != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
@@ -163,13 +163,50 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 
 	withFile := func(processes ...string) doctor.Fleet {
 		f := fleetWith(t, processes...)
-		f.Rules[0].Digests[namespace.ConnectInFile] = "token"
+		f.Rules[0].ConnectInFile = "token"
 		return f
 	}
 	checkVerdicts(t, "connect of a shared file", withFile("r1", "r2", "e1 --connect=token"), nil)
 	checkVerdicts(t, "no edge has that file", withFile("r1", "e1", "e2"),
 		[]string{finding, "at e1, e2, anybody can connect, although the file of the routers has connect: token"})
 	checkVerdicts(t, "an edge has its own", withFile("r1", "e1"+private), []string{note, "the file of the routers"})
+}
+
+func TestDoctorComparesValues(t *testing.T) {
+	const jwks = " --token-audience=app --token-jwks=https://login.example/keys?t="
+	for name, c := range map[string]struct{ fleet, want []string }{
+		"a rule": {
+			[]string{"e1 --max-joins=7", "e2 --max-joins=9", "e3 --max-joins=9"},
+			[]string{"max_joins: 7 instead of 9"},
+		},
+		"an option that needs a restart": {
+			[]string{"e1 --drain-wait=7s", "e2 --drain-wait=9s", "e3 --drain-wait=9s"},
+			[]string{"note uneven-options: processes differ in drain_wait: 9s on e2, e3; 7s on e1"},
+		},
+		"that of another group": {[]string{"e1 --drain-wait=7s --group=a", "e2 --drain-wait=9s --group=b"}, nil},
+		"addresses":             {[]string{"e1 --listen=:1 --routers=127.0.0.1:1", "e2 --listen=:2"}, nil},
+		"a secret":              {[]string{"e1" + jwks + "1", "e2" + jwks + "2"}, []string{"token_jwks. What a"}},
+	} {
+		checkVerdicts(t, name, fleetWith(t, c.fleet...), c.want)
+	}
+}
+
+// Release 0.15.0 reports only digests.
+func TestProcessesWithoutValuesCauseNoFinding(t *testing.T) {
+	const rules = ` --namespaces=[{topics: "user:{sub}", join: token, push: deny}]`
+	const keys = " --api-keys=[{name: a, file: a.key, scopes: [publish]}]"
+	const strict = rules + " --connect=token --token-issuer=a --token-require-exp --supabase-keys=c"
+
+	for old := range 1 << 5 {
+		f := fleetWith(t, "r1"+rules+keys, "r2"+rules+keys, "p1"+keys, "e1"+strict, "e2"+strict)
+		f.Rules[2].Service, f.Rules[2].Digests["namespaces"] = "presence", ""
+		for i := range f.Rules {
+			if old&(1<<i) != 0 {
+				f.Rules[i].Values = nil
+			}
+		}
+		checkVerdicts(t, fmt.Sprintf("old processes %05b", old), f, nil)
+	}
 }
 
 func TestDoctorNamesOptionsInWhichEdgesAndRoutersDiffer(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -223,13 +222,7 @@ func (s sampling) text() []any {
 	}
 
 	text := []any{rows}
-	if len(without) > 0 {
-		text = append(text, fmt.Sprintf("Without a collector, and therefore without traces: %s. Set --otlp-endpoint there.", strings.Join(without, ", ")))
-	}
-	for _, f := range s.Losses {
-		text = append(text, "", "Traces are lost: "+f.Text, "   Fix: "+f.Do)
-	}
-	for _, line := range failed {
+	for _, line := range slices.Concat(doctor.TraceWarnings(without, s.Losses), failed) {
 		text = append(text, line)
 	}
 	return text

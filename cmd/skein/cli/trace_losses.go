@@ -6,7 +6,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -21,14 +20,9 @@ func spanLosses(
 	// The command has already named the routers and edges that fail, and traces do not depend on the others.
 	responses, _ := command.AskEach(ctx, api, conn, all, describe)
 
-	var fleet doctor.Fleet
+	nodes := map[string]*adminv1.NodeInfo{}
 	for i, resp := range responses {
-		for _, f := range resp.GetNode().GetFindings() {
-			overflow := checks.Of(f).Name == checks.TelemetryIncomplete.Name() && f.GetSubject() == checks.SpanQueue
-			if overflow || f.GetCheck() == checks.SpansLost.Name() {
-				fleet.Reports = append(fleet.Reports, doctor.Report{From: all[i].ID, Finding: doctor.FindingOf(f)})
-			}
-		}
+		nodes[all[i].ID] = resp.GetNode()
 	}
-	return doctor.Reported(fleet)
+	return doctor.SpanLosses(nodes)
 }

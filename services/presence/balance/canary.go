@@ -68,7 +68,7 @@ func (c *canary) begin(s Sample, stored *fleetv1.Canary) {
 
 // advance ends the canary when the moved clients have had time to reconnect.
 func (c *canary) advance(s Sample) {
-	if c.stopped = c.disturbance(s.Edges); c.stopped != "" {
+	if c.stopped = c.disturbance(s); c.stopped != "" {
 		c.moving = false
 		return
 	}
@@ -87,10 +87,15 @@ func (c *canary) advance(s Sample) {
 	}
 }
 
-// disturbance names an edge whose clients reconnect for another reason, or returns "". They would all reach the target.
-func (c *canary) disturbance(edges []*fleetv1.Edge) string {
+// disturbance returns why the moves must end, or "". Clients that reconnect for another reason would all reach the
+// target, and during a pause, none would.
+func (c *canary) disturbance(s Sample) string {
+	if s.Overrides.GetPaused() {
+		return choice.RebalancingPaused
+	}
+
 	reports := map[string]bool{}
-	for _, e := range edges {
+	for _, e := range s.Edges {
 		n := &node{Edge: e}
 		if n.drains() {
 			return "edge " + e.GetId() + " drains"

@@ -109,7 +109,20 @@ func newFleet(s Sample, factor func(*fleetv1.Edge) float64) *fleet {
 	f.emptyUnreadySources()
 	f.avoidPartlyServing()
 	f.findPools()
+	f.abortDespitePause()
 	return f
+}
+
+// abortDespitePause lifts a pause of rebalancing while an abort has clients to move, and only for these clients.
+func (f *fleet) abortDespitePause() {
+	if !f.paused || !choice.OverridesPause(f.rollout) || !f.emptying() {
+		return
+	}
+
+	f.paused = false
+	for _, n := range f.nodes {
+		n.gives = n.gives && f.leaves(n.GetGroup())
+	}
 }
 
 // leaves reports whether a rollout moves the clients of a group away.

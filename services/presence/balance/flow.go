@@ -20,6 +20,8 @@ type flow struct {
 	effect    weightEffect
 	measured  float64 // measured share of new connections on edges with a high weight, at the last result
 	wanted    float64 // expected share at the last result
+
+	favoured []string // the serving edges with a high weight in the previous step, by id/incarnation
 }
 
 // counters contains the counters of one incarnation of an edge.
@@ -175,6 +177,30 @@ func sumOf(nodes []*node, counts map[string]int) (total int) {
 		total += counts[n.GetId()]
 	}
 	return total
+}
+
+// excuseCrashes discards the measurement if an edge with a high weight has vanished. Its last report has outlived it by
+// some seconds, in which load balancers were right to avoid it.
+func (f *flow) excuseCrashes(nodes []*node) {
+	running := map[string]bool{}
+	var favoured []string
+	for _, n := range nodes {
+		running[incarnationOf(n)] = true
+		if n.serving && n.GetWeight() > floor {
+			favoured = append(favoured, incarnationOf(n))
+		}
+	}
+
+	crashed := slices.ContainsFunc(f.favoured, func(process string) bool { return !running[process] })
+	f.favoured = favoured
+	if !crashed {
+		return
+	}
+
+	f.high, f.low, f.expected = 0, 0, 0
+	if f.effect == ignored {
+		f.effect = unknown
+	}
 }
 
 // respond counts where the latest clients connected. With enough clients, it decides

@@ -23,7 +23,8 @@ const fleet = new Fleet({
 });
 const browser = new Browser();
 const weights = new Weights(fleet);
-const balancer = new Proxy(() => [weights.next().host], { webSockets: true });
+let backToBlue = 0; // so many of the next connections reach blue, as its small weight allows
+const balancer = new Proxy(() => [(backToBlue-- > 0 ? fleet.edges[0] : weights.next()).host], { webSockets: true });
 const clients = [];
 let page;
 
@@ -53,19 +54,24 @@ async function addGreen(...flags) {
   await shows(`tr[data-key="${id}"] .group`, "green");
 }
 
-function startCanary(t) {
-  const args = ["rollout", "--from", "blue", "--to", "green", "--canary", "20", ...presence()];
+function startCanary(t, ...flags) {
+  const args = ["rollout", "--from", "blue", "--to", "green", "--canary", "20", ...flags, ...presence()];
   const command = spawn(path.join(binaries, "skein"), args, { stdio: ["ignore", "ignore", "inherit"] });
   t.after(() => command.kill("SIGKILL"));
   return { command, exit: once(command, "exit").then(([status]) => status) };
 }
 
-// The first paragraph of the section is the summary, followed by the group that serves.
+// The first paragraph of the section is the summary.
 async function agreesWithTheCommandLine() {
   await eventually("skein rollout status has the same summary", async () => {
-    const [summary] = (await page.locator(".rollout > p").first().textContent()).split(" Group ");
+    const summary = await page.locator(".rollout > p").first().textContent();
     return (await run("skein", ["rollout", "status", ...presence()])).replace(/\s+/g, " ").includes(summary);
   });
+}
+
+async function click(button, result) {
+  await page.getByRole("button", { name: `${button}…` }).first().click();
+  await confirm(button, result);
 }
 
 async function confirm(button, result) {
@@ -100,8 +106,8 @@ test("a canary of a green that rejects everybody cannot be resumed, and is shown
   await checkScreens(page, "canary-failed");
 
   await page.getByRole("button", { name: "Compare the options…" }).click();
-  await shows("dialog", "Group green now differs from blue in these options:");
-  assert.deepEqual(await page.locator("dialog li").allTextContents(), ["connect", "token_secrets"]);
+  await shows("dialog", "green differs from blue in these options:");
+  assert.deepEqual(await page.locator("dialog li").allTextContents(), ["connect: token instead of open", "token_secrets: (secret) instead of unset"]);
   await checkScreens(page, "canary-options");
   await page.keyboard.press("Escape");
 
@@ -131,7 +137,7 @@ test("a canary that passes says so, and its buttons move the other clients, and 
   await checkScreens(page, "canary-passed");
 
   await page.getByRole("button", { name: "Compare the options…" }).click();
-  await shows("dialog", "Group green now has the same options as blue.");
+  await shows("dialog", "green has the same options as blue.");
   await page.keyboard.press("Escape");
 
   await page.getByRole("button", { name: "Move all other clients to green…" }).click();
@@ -151,4 +157,92 @@ test("a canary that passes says so, and its buttons move the other clients, and 
   await shows(".rollout h2", /: aborted$/);
   await agreesWithTheCommandLine();
   await checkScreens(page, "canary-aborted");
+});
+
+test("a canary whose moves are paused names the pause", async (t) => {
+  const { exit } = startCanary(t, "--rate", "1");
+  await shows(".rollout h2", /: running$/);
+  await click("Pause rebalancing", "Rebalancing is paused.");
+
+  assert.equal(await exit, 1);
+  await shows(".rollout", "because an operator has paused rebalancing");
+  assert.doesNotMatch(await page.locator(".rollout").textContent(), /Hidden tabs|load balancer/);
+  await shows(".rollout .ends", "60 on blue");
+  await agreesWithTheCommandLine();
+  await click("Resume rebalancing", "Rebalancing continues.");
+});
+
+test("while rebalancing is paused, the page says why no client moves, and an abort still moves them back", async () => {
+  const clientsOnGreen = async () => parseInt(await page.locator(".rollout .ends span").last().textContent());
+  await run("skein", ["rollout", "--from", "blue", "--to", "green", "--rate", "2", "--detach", ...presence()]);
+  await eventually("some clients have moved", async () => (await clientsOnGreen()) >= 4);
+  await click("Pause rebalancing", "Rebalancing is paused.");
+
+  const obstacle = "The clients stay in blue for now, because rebalancing is paused.";
+  await shows(".rollout", obstacle);
+  await agreesWithTheCommandLine();
+  assert.doesNotMatch(await page.locator(".rollout .ends").textContent(), /left/);
+
+  await click("Pause the rollout", "The rollout is paused.");
+  await page.getByRole("button", { name: "Move all other clients to green…" }).click();
+  await shows("dialog", obstacle);
+  await confirm("Move all other clients to green", `The change is stored. ${obstacle}`);
+
+  await click("Abort, and go back to blue", "The clients move back");
+  await shows(".rollout .ends", "60 on blue");
+  await click("Resume rebalancing", "Rebalancing continues.");
+});
+
+test("without a collector, tracing a topic gives the warning of the command line, also for 1.5 minutes", async () => {
+  await page.evaluate(() => (location.hash = "#/topic/room:all"));
+  await page.getByRole("button", { name: "Trace…" }).click();
+  await page.getByLabel("Minutes").fill("1.5");
+  await shows("dialog", "--for 1m30s");
+  await page.getByRole("button", { name: "Start tracing" }).click();
+
+  const output = await run("skein", ["trace", "room:all", ...presence()]);
+  const warning = output.split("\n").find((line) => line.startsWith("Without a collector"));
+  assert.equal(await page.locator("dialog [role=status]").textContent(), warning);
+  await page.keyboard.press("Escape");
+  await page.evaluate(() => (location.hash = "#/"));
+});
+
+test("clients that move twice do not make the page count more moved clients than there are", async () => {
+  await page.evaluate(() => {
+    globalThis.progress = [];
+    const note = () => globalThis.progress.push(...document.body.innerHTML.matchAll(/(\d+) of (\d+) clients have moved/g));
+    new MutationObserver(note).observe(document.body, { subtree: true, characterData: true, childList: true });
+  });
+
+  backToBlue = 3;
+  await run("skein", ["rollout", "--from", "blue", "--to", "green", ...presence()]);
+  await shows(".rollout h2", /: passed$/);
+  assert.match(await run("skein", ["rebalance", "history", ...presence()]), /\b63\b/);
+  assert.deepEqual(await page.evaluate(() => globalThis.progress.filter(([, moved, all]) => +moved > +all).map(([text]) => text)), []);
+});
+
+test("when the only green edge dies after a rollout, blue stands in, and nobody blames the load balancer", async () => {
+  await run("skein", ["rollout", "--from", "blue", "--to", "green", "--detach", ...presence()]);
+  await shows(".rollout .ends", "60 on green");
+  await fleet.edges.pop().stop("SIGKILL");
+
+  const standIn = "No edge of green is ready, so blue gets the new clients for now.";
+  await shows(".rollout", standIn);
+  await shows(".rollout", "The clients stay in blue for now, because no edge of green is ready.");
+  assert.ok((await run("skein", ["rollout", "status", ...presence()])).includes(standIn));
+  assert.doesNotMatch(await page.locator(".rollout").textContent(), /running|s left/);
+  assert.doesNotMatch(await run("skein", ["rebalance", "status", ...presence()]), /ignore the weights/);
+  assert.doesNotMatch(await page.locator("main").textContent(), /ignore the weights/i);
+});
+
+test("an edge that has become ready is no longer listed as not ready", async () => {
+  await Promise.all(fleet.routers.map((router) => router.stop("SIGKILL")));
+  await shows(".problems", "edge edge-a is not ready");
+  await Promise.all(fleet.routers.map((router) => router.start()));
+
+  const { problems } = await eventually("the table shows the edge as ready", () => page.evaluate(() => {
+    const isReady = !document.querySelector('.edges tr[data-key="edge-a"]').textContent.includes("starting");
+    return isReady && { problems: document.querySelector(".problems")?.textContent ?? "" };
+  }));
+  assert.doesNotMatch(problems, /edge-a is not ready/);
 });

@@ -48,6 +48,43 @@ for (const [id, wraps] of [["edge-eu-1", false], ["skein-edge-7c9d8f6b54-x2kqp",
   });
 }
 
+// brokenWords returns the words that begin on one line and end on another. A line may end at a hyphen or a colon.
+function brokenWords() {
+  const broken = [];
+  const texts = document.createTreeWalker(document.querySelector("main"), NodeFilter.SHOW_TEXT);
+  while (texts.nextNode()) {
+    for (const { 0: word, index } of texts.currentNode.data.matchAll(/\w+/g)) {
+      const range = new Range();
+      range.setStart(texts.currentNode, index);
+      range.setEnd(texts.currentNode, index + word.length);
+      if (new Set([...range.getClientRects()].map(({ top }) => top)).size > 1) broken.push(word);
+    }
+  }
+  return broken;
+}
+
+for (const name of ["3f9c2a7b41de", "shop-edge-green-1", "productionedge01"]) {
+  test(`on a phone, no name breaks in the middle of a word: ${name}`, async () => {
+    const named = (data) => JSON.parse(JSON.stringify(data).replace(/\b([er])1\b/g, (_, role) => (role === "e" ? name : `r${name}`)));
+    const scene = named(scenes.strained());
+    for (const edge of scene.overview.edges) edge.group = "green";
+    const page = await open(scene);
+
+    const check = async (where) => {
+      await checkScreens(page, `names-${where}-${name}`);
+      await page.setViewportSize({ width: 390, height: 844 });
+      assert.deepEqual(await page.evaluate(brokenWords), [], where);
+    };
+    await check("fleet");
+
+    fake.replies["topic:garden"] = {};
+    fake.replies.describe = named(scenes.garden("ada_lovelace"));
+    await page.goto(`${fake.url}#/topic/garden`);
+    await page.getByText("ada_lovelace").first().waitFor();
+    await check("topic");
+  });
+}
+
 test("the areas of the edges have different colours in both themes", async () => {
   const page = await open(scenes.healthy());
   for (const colorScheme of ["light", "dark"]) {

@@ -83,7 +83,7 @@ export class Dialog {
     this.focus();
 
     const content = await this.send<Comparison>("compare", { from, to }).then(
-      (comparison) => differences({ from, to }, comparison),
+      differences,
       (error: Error) => [el("p", { class: "bad", role: "alert" }, String(error.message))]);
     if (turn === this.turn) show(this.effect, ...content);
   }
@@ -180,7 +180,7 @@ export class Dialog {
       const { text } = await this.push<{ text?: string }>("run", basis);
       if (turn !== this.turn) return;
       this.fields.replaceChildren();
-      show(this.effect, el("p", { role: "status" }, text ?? "Done."));
+      show(this.effect, el("p", { class: "result", role: "status" }, text ?? "Done."));
     } catch (error) {
       if (turn !== this.turn) return;
       show(this.effect, el("p", { class: "bad", role: "alert" }, String((error as Error).message)));
@@ -216,17 +216,15 @@ function fieldsOf({ action }: Request, overview: Overview | null): Field[] {
 function fieldElement({ name, label, value, options, kind = "text" }: Field): HTMLElement {
   const input = options
     ? el("select", { name }, ...options.map((option) => el("option", { selected: option === value }, option)))
-    : kind === "area" ? el("textarea", { name, rows: 3, spellcheck: "false" }, value) : el("input", { name, type: kind, value, min: kind === "number" && 1, autocomplete: "off" });
+    : kind === "area" ? el("textarea", { name, rows: 3, spellcheck: "false" }, value) : el("input", { name, type: kind, value, min: kind === "number" && 1, step: kind === "number" && "any", autocomplete: "off" });
   return el("label", {}, el("span", {}, label), input);
 }
 
-function differences({ from, to }: Groups, { options = [], omitted = [] }: Comparison): Child[] {
-  const differ = options.length > 0;
+function differences({ summary, lines = [], omitted }: Comparison): Child[] {
   return [
-    el("p", {}, differ ? `Group ${to} now differs from ${from} in these options:` : `Group ${to} now has the same options as ${from}.`),
-    differ && el("ul", {}, ...options.map((key) => el("li", {}, el("code", {}, key)))),
-    ...omitted.map((text) => el("p", {}, text)),
-    differ && el("p", { class: "soft" }, "Edges do not report the values, so look them up in the configuration of each group."),
+    el("p", {}, summary),
+    lines.length > 0 && el("ul", {}, ...lines.map((line) => el("li", {}, el("code", {}, line)))),
+    omitted && el("p", {}, omitted),
   ];
 }
 

@@ -124,6 +124,8 @@ export interface RolloutState {
   canPause?: boolean;
   canResume?: boolean;
   canAbort?: boolean;
+  blocked?: boolean;
+  standIn?: string;
 }
 
 export interface Series {
@@ -249,10 +251,11 @@ export interface Session {
   demo?: boolean;
 }
 
-/** Comparison has the options in which two groups differ, and sentences on what it leaves out. */
+/** Comparison describes the options in which two groups differ, as skein rollout prints them. */
 export interface Comparison {
-  options?: string[];
-  omitted?: string[];
+  summary: string;
+  lines?: string[];
+  omitted?: string;
 }
 
 /** Preview describes the effect of an action before it is run. */

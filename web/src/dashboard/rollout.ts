@@ -25,7 +25,9 @@ export function mayStartRollout({ rebalancing, edges = [] }: Overview): boolean 
 
 /** servingGroup says which group gets the new clients; "" if none is chosen. */
 export function servingGroup({ rebalancing }: Overview): string {
-  const { serving, canary, stage } = rebalancing?.rollout ?? {};
+  const { serving, standIn, canary, stage } = rebalancing?.rollout ?? {};
+  if (standIn) return standIn;
+
   const onlyPlannerKnows = canary && stage === "ROLLOUT_STAGE_RUNNING" && !rebalancing?.phase;
   return serving && !onlyPlannerKnows ? `Group ${serving} gets the new clients.` : "";
 }
@@ -37,20 +39,22 @@ export function rolloutPart(overview: Overview): Child {
   if (!state) return unknown("this presence instance is too old to describe the rollout; run skein rollout status");
 
   const { from = "", to = "", stage = "", summary, details = [] } = state;
-  const [word, look] = stages[stage] ?? ["", ""];
+  const waits = state.blocked && stage === "ROLLOUT_STAGE_RUNNING";
+  const [word, look] = waits ? ["waiting", ""] : (stages[stage] ?? ["", ""]);
   const { percent, clients } = overrides.rollout.canary ?? {};
   const size = counted(Number(clients ?? 0), "client");
   const share = state.canary && clients ? ` of ${percent ? `${percent}% (${size})` : size}` : "";
   return el("section", { class: "rollout", "aria-label": "Rollout" },
     el("h2", {}, state.canary ? `Canary${share}` : "Rollout", " from ", id(from), " to ", id(to), ": ",
       el("span", { class: look }, word)),
-    el("p", {}, summary, " ", servingGroup(overview)),
+    el("p", {}, summary),
+    servingGroup(overview) !== "" && el("p", {}, servingGroup(overview)),
     details.length > 0 && el("ul", { class: "verdict" }, ...details.map((line) => el("li", {}, line))),
     ...progress(overview, state),
     el("p", { class: "buttons" }, ...buttons(state, overrides.rollout.to), compareButton(state)));
 }
 
-function progress({ edges = [], rebalancing }: Overview, { from = "", to = "", left }: RolloutState): Child[] {
+function progress({ edges = [], rebalancing }: Overview, { from = "", to = "", left, blocked }: RolloutState): Child[] {
   const { rate, paused, from: emptied } = rebalancing?.overrides?.rollout ?? {};
   const inGroup = (name = "") => edges.filter(({ group }) => (group || "blue") === name);
   const clients = (name: string) => inGroup(name).reduce((total, edge) => total + (edge.connections ?? 0), 0);
@@ -58,7 +62,7 @@ function progress({ edges = [], rebalancing }: Overview, { from = "", to = "", l
 
   const silent = inGroup(emptied).find(({ gone }) => gone); // it may still have its clients
   const remaining = Number(left ?? 0);
-  const moves = !paused && !rebalancing?.overrides?.paused;
+  const moves = !paused && !blocked;
   let middle = silent ? `${silent.id} does not report` : `${emptied} is empty`;
   if (remaining > 0) middle = moves && rate ? `at least ${duration(Math.ceil(remaining / rate))} left` : "";
 

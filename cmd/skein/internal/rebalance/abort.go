@@ -19,7 +19,8 @@ func abortCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Use:   "abort",
 		Short: "Move the clients back to their previous group",
 		Long: "Starts the latest rollout in the opposite direction, at the same rate, and shows the progress. It also\n" +
-			"works after the rollout has finished, until either group has gone. A second abort fails, and changes nothing.\n\n" +
+			"works after the rollout has finished, until either group has gone, and while rebalancing is paused.\n" +
+			"A second abort fails, and changes nothing.\n\n" +
 			"A script cannot know whether somebody else has already gone back, so give it --back-to. The command then\n" +
 			"succeeds once that group has all clients, and never moves them to another one.",
 		Example: "  skein rollout abort\n" +

@@ -47,15 +47,21 @@ func (t *trial) next(s snapshot) output.Update {
 	}
 
 	t.unsure = time.Time{}
-	v := t.evidence.verdict(true)
-
 	planned := s.status.GetCanary()
 	over := planned.GetId() == t.canary().GetId() && !planned.GetMoving()
+	if over {
+		t.evidence.movesOver = cmp.Or(t.evidence.movesOver, s.at)
+	}
+
+	v := t.evidence.verdict(true)
 	crashed, _ := t.evidence.crashes()
+	keepsFailing := t.keepsFailing(v, s.at)
+	watch := t.watchTime(v, s)
+	watched := over && s.at.Sub(t.evidence.movesOver) >= watch
 
 	view := t.progress.update(rollout, s.edges, s.status, s.at)
-	u := output.Update{Line: t.line(v, view.Gates, over), View: view}
-	u.Done = over && s.at.Sub(t.evidence.active) >= watchTime(v) || crashed != "" || v.isPlain()
+	u := output.Update{Line: t.line(v, view.Gates, over, watch), View: view}
+	u.Done = watched || keepsFailing || crashed != ""
 	if u.Done {
 		u.Failure = t.judge(v, s)
 		view.Verdict = v.passed(u.Failure)
@@ -65,12 +71,18 @@ func (t *trial) next(s snapshot) output.Update {
 	return u
 }
 
-// watchTime returns how long a canary waits after its last move or arrival.
-func watchTime(v verdict) time.Duration {
-	if showsLate(v.Options) && v.hasArrivals() && !v.failed() {
-		return choice.LongestWatch
+// watchTime returns how long a canary waits after its moves. It is short if the canary cannot pass any more.
+func (t *trial) watchTime(v verdict, s snapshot) time.Duration {
+	paused := s.status.GetCanary().GetStopped() == choice.RebalancingPaused
+
+	// A presence instance that has just started lacks the reports of healthy edges too.
+	target := s.of(t.to())
+	stopped := len(target) > 0 && !slices.ContainsFunc(target, isReady)
+
+	if v.Accepted == 0 || paused || stopped {
+		return afterMoves
 	}
-	return afterMoves
+	return choice.LongestWatch
 }
 
 // judge returns why the canary has failed, or nil. It passes only on evidence.
@@ -117,6 +129,8 @@ func (t *trial) doubtAboutClients(v verdict, s snapshot) string {
 	overlooked := slices.ContainsFunc(s.of(t.from()), hasClients) && !v.hasArrivals()
 
 	switch {
+	case planned.GetStopped() == choice.RebalancingPaused:
+		return "an operator has paused rebalancing during its moves; run skein rebalance resume, and repeat the canary"
 	case t.canary().GetClients() == 0 && overlooked:
 		return t.from() + " has got its clients only after the start; repeat the canary"
 	case t.canary().GetClients() == 0 && v.Channels == 0:
@@ -130,6 +144,8 @@ func (t *trial) doubtAboutClients(v verdict, s snapshot) string {
 		return ""
 	case v.Accepted > 0:
 		return "none of its clients has joined a topic; check your handlers"
+	case planned.GetStopped() != "":
+		return fmt.Sprintf("it has accepted no connection (%s); repeat the canary", planned.GetStopped())
 	default:
 		return fmt.Sprintf("it has accepted no connection after %s. Hidden tabs do not reconnect, "+
 			"so try more clients, and check that your load balancer follows the weights", output.Counted(v.Moved, "move"))
@@ -140,14 +156,14 @@ func (t *trial) opening() string {
 	return fmt.Sprintf("The canary moves %s from %s to %s.", choice.Share(t.canary()), t.from(), t.to())
 }
 
-func (t *trial) line(v verdict, gates []string, over bool) string {
+func (t *trial) line(v verdict, gates []string, over bool, watch time.Duration) string {
 	line := fmt.Sprintf("%d of %d moved, and %s has accepted %s", v.Moved, t.canary().GetClients(), t.to(),
 		output.Counted(v.Accepted, "connection"))
 	switch {
 	case len(gates) > 0 && !over:
 		line += ", waits for: " + strings.Join(gates, ", ")
-	case over && watchTime(v) > afterMoves:
-		line += fmt.Sprintf(", which the canary watches for %s, because the limits differ", watchTime(v))
+	case over && watch > afterMoves:
+		line += fmt.Sprintf(", which the canary watches for %s", watch)
 	}
 	return line
 }
@@ -157,7 +173,7 @@ func (t *trial) closing() []string {
 	v := t.evidence.verdict(true)
 	return append(v.details(),
 		"The canary has passed: "+v.achievement()+".",
-		"A canary cannot see faults that need more load, that concern few clients or topics, or that are in your handlers.",
+		"A canary cannot see faults that need more load or hit few clients. Only skein verify sees lost broadcasts.",
 		fmt.Sprintf("The rollout is paused. Continue with: skein rollout --from %s --to %s --continue", t.from(), t.to()),
 	)
 }

@@ -35,7 +35,7 @@ func (v *choiceView) String() string { return v.Chosen + ", since " + v.since() 
 func (v *choiceView) since() string { return v.Since.Format(time.DateTime) + " UTC" }
 
 // sentence describes the choice among the groups that run, or is "" if there is nothing to say. v and r may be nil.
-func (v *choiceView) sentence(groups []part, r *rolloutView, serving string) string {
+func (v *choiceView) sentence(groups []part, r *rolloutView, state *fleetv1.RolloutState) string {
 	runs := func(name string) bool {
 		return slices.ContainsFunc(groups, func(g part) bool { return g.Name == name })
 	}
@@ -50,12 +50,12 @@ func (v *choiceView) sentence(groups []part, r *rolloutView, serving string) str
 	text := fmt.Sprintf("Group %s has been chosen since %s.", v.Chosen, v.since())
 	held := r != nil && r.Paused && v.State == string(choice.Abortable)
 	switch {
-	case held && serving == v.Waiting:
-		text += fmt.Sprintf(" While the rollout is paused, %s gets the new clients.", serving)
+	case state.GetStandIn() != "":
+		text += " " + state.GetStandIn()
+	case held && state.GetServing() == v.Waiting:
+		text += fmt.Sprintf(" While the rollout is paused, %s gets the new clients.", v.Waiting)
 	case held:
-		text += fmt.Sprintf(" For now, %s gets the new clients.", serving)
-	case serving == v.Waiting:
-		text += fmt.Sprintf(" None of its edges is ready, so %s gets the new clients for now.", serving)
+		text += fmt.Sprintf(" For now, %s gets the new clients.", v.Chosen)
 	}
 	return text
 }

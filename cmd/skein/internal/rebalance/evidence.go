@@ -17,26 +17,26 @@ type evidence struct {
 	established bool // the target has served before this rollout
 	began, now  time.Time
 	processes   map[processID]*process
-	moving      bool            // the planner has begun to move clients
-	early       map[cause]int64 // the failures of both groups until then
+
+	moving      bool     // the planner has begun to move clients
+	early       counters // of both groups until then
 	earlyPeriod time.Duration
 
-	differing    []string // the options in which the groups differ, as far as they are known
-	mostChannels int64    // that the target has had at once
-	audience     audience
+	// A canary's target gets the new clients only until its moves are over. Later rejections are those of strangers.
+	movesOver time.Time
+	entry     counters // of the target, for as long as clients can reach it
+	entryEnd  time.Time
 
-	moved, returned int64     // returned is the part of moved that accepted connections can explain
+	differing              []string // the options in which the groups differ, as far as they are known
+	mostOpen, mostChannels float64  // that the target has had at once
+	dips                   dips
+
+	moved, returned float64   // returned is the part of moved that accepted connections can explain
 	active          time.Time // when one of the two has last grown
-
-	recent  []movedAt // the snapshots of the last afterMoves
-	overdue int64     // the part of moved that is older, and so has had time to arrive
 }
 
-// movedAt is the number of clients that had moved until a time.
-type movedAt struct {
-	at    time.Time
-	moved int64
-}
+// lateReports is the time after which load balancers have followed new weights, and edges have reported the result.
+const lateReports = 2 * balance.StepInterval
 
 type processID struct {
 	edge        string
@@ -66,9 +66,32 @@ func uptime(e *fleetv1.Edge) time.Duration {
 
 // note processes a snapshot.
 func (v *evidence) note(s snapshot) {
-	elapsed := s.at.Sub(v.now)
 	v.now, v.differing = s.at, s.differing
+	v.noteProcesses(s)
 
+	source, target := v.count(v.from), v.count(v.to)
+	v.mostOpen, v.mostChannels = max(v.mostOpen, target.open), max(v.mostChannels, target.channels)
+
+	moved := source.fresh.moved
+	if returned := min(target.fresh.accepted, moved); moved > v.moved || returned > v.returned {
+		v.moved, v.returned, v.active = moved, returned, s.at
+	}
+
+	v.moving = v.moving || moved > 0 || s.status.GetPhase() == fleetv1.Phase_PHASE_MOVING
+	if !v.moving {
+		v.early, v.earlyPeriod = source.fresh, s.at.Sub(v.began)
+		v.early.add(1, target.fresh)
+	}
+
+	if v.movesOver.IsZero() || s.at.Sub(v.movesOver) <= lateReports {
+		v.entry, v.entryEnd = target.fresh, s.at
+	}
+	if !v.movesOver.IsZero() {
+		v.dips.note(target)
+	}
+}
+
+func (v *evidence) noteProcesses(s snapshot) {
 	listed := map[processID]bool{}
 	for _, e := range s.edges {
 		id := processID{e.GetId(), e.GetIncarnation()}
@@ -92,26 +115,6 @@ func (v *evidence) note(s snapshot) {
 		attached := slices.ContainsFunc(s.unheard, func(e *fleetv1.UnheardEdge) bool { return e.GetId() == id.edge })
 		if replaced || len(s.edges) > 0 && !attached {
 			p.missed = s.at
-		}
-	}
-
-	source, target := v.count(v.from), v.count(v.to)
-	v.mostChannels = max(v.mostChannels, target.channels)
-	v.audience.note(source, target, elapsed)
-	if returned := min(target.accepted, source.moved); source.moved > v.moved || returned > v.returned {
-		v.moved, v.returned, v.active = source.moved, returned, s.at
-	}
-
-	v.recent = append(v.recent, movedAt{s.at, source.moved})
-	for s.at.Sub(v.recent[0].at) >= afterMoves {
-		v.overdue, v.recent = v.recent[0].moved, v.recent[1:]
-	}
-
-	v.moving = v.moving || source.moved > 0 || s.status.GetPhase() == fleetv1.Phase_PHASE_MOVING
-	if !v.moving {
-		v.early, v.earlyPeriod = source.failures, s.at.Sub(v.began)
-		for c, n := range target.failures {
-			v.early[c] += n
 		}
 	}
 }
@@ -166,28 +169,7 @@ func (v *evidence) lastCrash() time.Time {
 	return all[len(all)-1].missed
 }
 
-// tally has the counts of one group.
-type tally struct {
-	// At the start.
-	held, heldChannels int64
-
-	// Since the start.
-	moved, accepted int64
-	failures        map[cause]int64
-	victims         map[cause]int64 // the connections that have had these failures
-
-	open, channels int64 // now
-
-	// Since the edges started.
-	allFailures map[cause]int64
-	averageRate map[cause]float64 // per second
-}
-
-func (v *evidence) count(group string) tally {
-	t := tally{
-		failures: map[cause]int64{}, victims: map[cause]int64{},
-		allFailures: map[cause]int64{}, averageRate: map[cause]float64{},
-	}
+func (v *evidence) count(group string) (t tally) {
 	for _, p := range v.processes {
 		if p.last.GetGroup() == group {
 			t.add(p)
@@ -205,29 +187,4 @@ func (v *evidence) usual() tally {
 		}
 	}
 	return t
-}
-
-//nolint:gosec // presence bounds the counters
-func (t *tally) add(p *process) {
-	accepted := func(e *fleetv1.Edge) int64 { return int64(e.GetOpened()) - int64(e.GetOpenedForRejection()) }
-	t.held += int64(p.first.GetConnections())
-	t.heldChannels += int64(p.first.GetChannels())
-	t.moved += int64(p.last.GetMoved()) - int64(p.first.GetMoved())
-	t.accepted += max(accepted(p.last)-accepted(p.first), 0)
-	if p.missed.IsZero() {
-		t.open += int64(p.last.GetConnections())
-		t.channels += int64(p.last.GetChannels())
-	}
-
-	earlierVictims := victimsOf(p.first)
-	for c, n := range victimsOf(p.last) {
-		t.victims[c] += n - earlierVictims[c]
-	}
-
-	before := failuresOf(p.first)
-	for c, n := range failuresOf(p.last) {
-		t.failures[c] += n - before[c]
-		t.allFailures[c] += n
-		t.averageRate[c] += float64(n) / max(uptime(p.last), balance.StepInterval).Seconds()
-	}
 }

@@ -61,6 +61,9 @@ func newRecord(r *fleetv1.Record, now time.Time) recordView {
 // String is the record in one line.
 func (r recordView) String() string {
 	text := fmt.Sprintf("plan %d moved %d of %d in %s", r.Number, r.Moved, r.Predicted, r.Seconds)
+	if r.Moved > r.Predicted {
+		text = fmt.Sprintf("plan %d moved %d instead of %d in %s", r.Number, r.Moved, r.Predicted, r.Seconds)
+	}
 	if r.Outcome != "" {
 		text += ": " + r.Outcome
 	}

@@ -5,16 +5,19 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
 func pauseCommand(out *output.Printer, api *command.Client) *cobra.Command {
-	return pausing(out, api, true, "Paused. No connection moves until: skein rebalance resume", &cobra.Command{
+	const done = "Paused. " + choice.PauseEffect + " Continue with: skein rebalance resume"
+	return pausing(out, api, true, done, &cobra.Command{
 		Use:   "pause",
 		Short: "Stop moving connections until resume",
 		Long: "Stops all moves, and gives all edges the same load-balancer weight, until: skein rebalance resume.\n" +
 			"A group that waits for a rollout keeps the lowest weight.\n" +
-			"The edges store the pause, so that it survives a restart of presence. Drains continue.",
+			"The edges store the pause, so that it survives a restart of presence. Drains continue, and so does the\n" +
+			"abort of a rollout.",
 	})
 }
 

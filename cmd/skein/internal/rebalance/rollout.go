@@ -1,6 +1,7 @@
 package rebalance
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -35,12 +36,13 @@ func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			"balancer sends new clients to the new group immediately. Run it again to change the rate. The edges store the\n" +
 			"rollout, so that it survives a restart of presence. It ends when either group has gone.\n" +
 			"The edge flag --group sets the group of an edge. If no edge is named blue, edges without a group count as blue.\n\n" +
-			"The command fails if the rollout is aborted or replaced, if the new group rejects or closes its clients, fails\n" +
-			"their pushes or keeps crashing, or if you interrupt it. The rollout stays in effect then, so go back with:\n" +
-			"skein rollout abort\n\n" +
-			"With --canary, it compares the options of the groups, moves only a few clients, and checks that they are\n" +
-			"served. If so, the rollout is paused, and --continue completes it. Otherwise the clients go back, and the\n" +
-			"command fails. A canary also fails if the namespaces of the groups differ, or if there is no client.",
+			"The command fails if the rollout is aborted or replaced, if the new group keeps crashing, or if you interrupt\n" +
+			"it. It also fails if clearly more clients than in the old group cannot connect, stay connected, join or push,\n" +
+			"whatever the reason. The rollout stays in effect then, so go back with: skein rollout abort\n\n" +
+			"With --canary, it moves only a few clients, and watches them for 35 s. If they are served, the rollout is\n" +
+			"paused, and --continue completes it. Otherwise the clients go back, and the command fails. A canary also fails\n" +
+			"if the namespaces of the groups differ, or if no client arrives.\n\n" +
+			"Neither sees whether broadcasts reach the clients, so first run skein verify against the new edges.",
 		Example: "  skein rollout --from blue --to green --canary 20\n" +
 			"  skein rollout --from blue --to green --continue\n" +
 			"  skein rollout --from blue --to green --rate 500/s\n" +
@@ -76,7 +78,7 @@ func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	cmd.Flags().StringVar(&f.to, "to", "", "group that receives the clients")
 	cmd.Flags().StringVar(&f.rate, "rate", perSecond(defaultRate), "maximum number of connections to move per second, such as 500/s")
 	cmd.Flags().StringVar(&f.canary, "canary", "",
-		"move only this number of clients or this share, such as 20 or 5%, and go back unless they arrive; use at least 20")
+		"move only this number of clients or this share, such as 20 or 5%, and go back unless they are served; use at least 20")
 	cmd.Flags().BoolVar(&f.continues, "continue", false,
 		"complete the rollout of a canary that has passed, and fail if somebody has aborted it; use it in scripts")
 	f.flags(cmd)
@@ -154,7 +156,11 @@ func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short s
 				r := req.GetRollout()
 				text := fmt.Sprintf("Paused. No client moves from %s to %s until: skein rollout resume", r.GetFrom(), r.GetTo())
 				if !paused {
-					text = resumed(status.GetOverrides().GetRollout())
+					edges, err := c.Edges(cmd.Context())
+					if err != nil {
+						return err
+					}
+					text = cmp.Or(choice.Obstacle(status.GetOverrides(), r, edges), resumed(status.GetOverrides().GetRollout()))
 				}
 				return override(cmd.Context(), out, c, req, text)
 			})

@@ -48,7 +48,6 @@ type snapshot struct {
 	status  *fleetv1.Status // read after the edges, so that they show no move that it does not announce
 
 	differing []string // the options in which the groups of the rollout differ, as far as they are known
-	unreached error    // why presence could not ask the edges for them
 }
 
 func takeSnapshot(ctx context.Context, c command.Fleet) (snapshot, error) {
@@ -102,6 +101,9 @@ func (r rolloutRun) begin(ctx context.Context, req *fleetv1.OverrideRequest) (w 
 	}
 
 	text := fmt.Sprintf("The rollout from %s to %s has started. Check it with: skein rollout status", w.from(), w.to())
+	if obstacle := choice.Obstacle(w.stored, w.stored.GetRollout(), w.before.edges); obstacle != "" {
+		text += "\n" + obstacle
+	}
 	return nil, r.out.Print(newOverrides(w.stored), text)
 }
 
@@ -118,8 +120,7 @@ func (r rolloutRun) wait(ctx context.Context, goesOn string, next func(snapshot)
 		if r.comparison != nil {
 			s.name(s.status.GetOverrides())
 			r.comparison.update(ctx, c, s)
-			s.differing = r.comparison.options
-			s.unreached = r.comparison.unreached()
+			s.differing = r.comparison.differences.Keys
 		}
 		return next(s), nil
 	})

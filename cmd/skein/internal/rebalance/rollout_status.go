@@ -93,7 +93,7 @@ func rolloutStatus(ctx context.Context, out *output.Printer, c command.Fleet) er
 	}
 
 	chosen := newChoice(status.GetOverrides())
-	if line := chosen.sentence(groups, overrides.Rollout, state.GetServing()); line != "" {
+	if line := chosen.sentence(groups, overrides.Rollout, state); line != "" {
 		text = append(text, "", line)
 	}
 

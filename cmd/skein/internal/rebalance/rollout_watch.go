@@ -17,6 +17,10 @@ import (
 // it, and presence notices a crashed edge.
 const afterMoves = 4 * time.Second
 
+// hiccup is how long the new group must fail its clients before a command ends early. A rejected client repeats its
+// join three times in it, so a handler that was down for a few seconds fails nothing.
+const hiccup = 15 * time.Second
+
 // watch decides from snapshots when the command of a rollout ends, and how. It does no I/O.
 type watch struct {
 	stored   *fleetv1.Overrides // as the command has stored them
@@ -30,6 +34,7 @@ type watch struct {
 	emptied  time.Time
 	waiting  time.Time // since the old group was first empty; only a crash resets it
 	stalled  time.Time
+	failing  time.Time // since when each snapshot has had a failed verdict
 	unsure   time.Time // since when presence lacks the reports or the overrides that a result needs
 }
 
@@ -61,10 +66,9 @@ func (w *watch) rollout(s snapshot) output.Update {
 		w.waiting = w.emptied
 	}
 
-	// After the last move, rejected connections get the whole wait, in which their clients may fetch new tokens.
 	v := w.evidence.verdict(false)
-	endsEarly := v.isPlain() && (!u.Done || v.failsConnected())
-	u.Done = u.Done && w.hasWaited(v, s.at) || endsEarly || u.Failure != nil
+	keepsFailing := w.keepsFailing(v, s.at)
+	u.Done = u.Done && w.hasWaited(v, s.at) || keepsFailing || u.Failure != nil
 	if !u.Done {
 		return u
 	}
@@ -72,11 +76,6 @@ func (w *watch) rollout(s snapshot) output.Update {
 	rejected := u.Failure == nil && v.failed()
 	if rejected {
 		u.Failure = errors.New(v.reason())
-	}
-	cannotTell := u.Failure == nil && s.unreached != nil && w.evidence.failsIfOptionsDiffer()
-	if cannotTell {
-		u.Failure = fmt.Errorf("cannot tell whether %s works: it fails many clients, and its options are unknown: %w",
-			w.to(), s.unreached)
 	}
 	view.Verdict = v.passed(u.Failure)
 	u.View, w.judged = view, view.Verdict
@@ -86,17 +85,30 @@ func (w *watch) rollout(s snapshot) output.Update {
 	return u
 }
 
+// keepsFailing processes the verdict of a snapshot, and reports whether waiting any longer would only do harm.
+func (w *watch) keepsFailing(v verdict, now time.Time) bool {
+	if !v.failed() {
+		w.failing = time.Time{}
+		return false
+	}
+
+	w.failing = cmp.Or(w.failing, now)
+	return now.Sub(w.failing) >= hiccup
+}
+
 // hasWaited reports whether the clients of the emptied group have had time to show what the new one does with them.
 func (w *watch) hasWaited(v verdict, now time.Time) bool {
 	arriving := now.Sub(w.evidence.active) < afterMoves
 	allAway := v.Moved > 0 && w.evidence.returned == 0
 
-	// Few rejections may be those of a forgotten page, and clients that were rejected earlier retry only every 10 s.
-	needsTime := allAway || v.isSuspect() || w.evidence.failedEarlier() || showsLate(v.Options)
+	// Failures may grow or end, and clients that were rejected before the command try again only every 10 s.
+	target := w.evidence.count(w.to())
+	hasFailures := target.lifetime.sum(ofConnections, ofJoins, ofCloses, ofPushes) > 0
+	needsTime := allAway || hasFailures || len(v.Options) > 0
 
 	// Rejected clients keep reaching the old group through its small weight, which must not prolong the wait for ever.
 	isOver := now.Sub(w.waiting) >= choice.LongestCanary
-	if arriving || !v.failed() && needsTime {
+	if arriving || needsTime {
 		return isOver
 	}
 	return isOver || now.Sub(w.emptied) >= afterMoves

@@ -1,7 +1,6 @@
 package rebalance
 
 import (
-	"errors"
 	"io"
 	"strconv"
 	"strings"
@@ -71,7 +70,7 @@ func TestPlainRolloutFailsOnlyIfClientsStayRejected(t *testing.T) {
 		return &edge{Opened: accepted, Connections: accepted, Channels: accepted, Activity: activity}
 	}
 	joins := func(accepted, rejected uint64) *edge {
-		activity := &fleetv1.Activity{RejectedJoins: counts("join_unmatched", rejected)}
+		activity := rejectedJoins("join_unmatched", rejected, accepted)
 		return &edge{Opened: accepted, Connections: accepted, Activity: activity}
 	}
 	churned := sockets(15, 200)
@@ -115,35 +114,5 @@ func TestLongIntervalOnlyThinsOutTheOutput(t *testing.T) {
 	})
 	if err != nil || text.String() != "1\n3\n" {
 		t.Errorf("got %q and %v, want the first and the last update", text.String(), err)
-	}
-}
-
-func TestPlainRolloutCannotTellWithoutTheOptions(t *testing.T) {
-	const ready = fleetv1.EdgeState_EDGE_STATE_READY
-	stored := &fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
-	missingKey := errors.New("the routers need an API key")
-
-	for closed, want := range map[uint64]error{0: nil, 1: nil, 30: missingKey} {
-		look := func(second int64) snapshot {
-			blue := &fleetv1.Edge{Id: "b1", Group: "blue", State: ready, UptimeMs: 60_000, Connections: 30}
-			green := &fleetv1.Edge{Id: "g1", Group: "green", State: ready, UptimeMs: 60_000}
-			if second > 0 {
-				blue.Connections, blue.Moved = 0, 30
-				green.Opened, green.Connections, green.Channels = 30+closed, 30, 30
-				green.Activity = &fleetv1.Activity{Closed: counts("too_big", closed)}
-			}
-
-			edges, status := []*fleetv1.Edge{blue, green}, &fleetv1.Status{Overrides: stored}
-			return snapshot{at: time.Unix(second, 0), edges: edges, status: status, unreached: missingKey}
-		}
-
-		w := newWatch(stored, look(0))
-		var u output.Update
-		for second := int64(1); second < 30 && !u.Done; second++ {
-			u = w.rollout(look(second))
-		}
-		if !u.Done || !errors.Is(u.Failure, want) {
-			t.Errorf("with %d closes: got done %v and %v, want the result %v", closed, u.Done, u.Failure, want)
-		}
 	}
 }

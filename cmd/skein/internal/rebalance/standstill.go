@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -23,7 +24,7 @@ type standstill struct {
 // does a drain, which has its own deadline.
 func (w *standstill) check(s snapshot, edges []*fleetv1.Edge) error {
 	o := s.status.GetOverrides()
-	excused := o.GetPaused() || o.GetRollout().GetPaused()
+	excused := o.GetPaused() && !choice.OverridesPause(o.GetRollout()) || o.GetRollout().GetPaused()
 	for _, e := range s.edges {
 		excused = excused || e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && e.GetConnections() > 0
 	}

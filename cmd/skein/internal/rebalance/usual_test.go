@@ -10,12 +10,11 @@ import (
 
 // busyFleet has a blue with 10,000 clients, which closes ten of them and delays a hundred pushes every second.
 type busyFleet struct {
-	differing string
-	moved     uint64
-	green     func(second uint64) *fleetv1.Edge
+	moved uint64
+	green func(second uint64) *fleetv1.Edge
 }
 
-// judge returns the first failure of a command that watches the fleet for 45 s, or "". The clients move after 5 s.
+// judge returns the failure of a command that watches the fleet for 45 s, or "". The clients move after 5 s.
 func (f busyFleet) judge(canary bool) string {
 	look := func(second uint64) snapshot {
 		age := 3600 + second
@@ -27,16 +26,14 @@ func (f busyFleet) judge(canary bool) string {
 			blue.Moved, green = f.moved, f.green(second-5)
 		}
 		green.Id, green.Group, green.UptimeMs, green.Channels = "g1", "green", age*1000, green.GetConnections()
-		return snapshot{
-			at: time.Unix(int64(age), 0), edges: []*fleetv1.Edge{blue, green}, differing: strings.Fields(f.differing),
-		}
+		return snapshot{at: time.Unix(int64(age), 0), edges: []*fleetv1.Edge{blue, green}}
 	}
 
 	v := newEvidence(&fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}, look(0))
 	for second := range uint64(45) {
 		v.note(look(second + 1))
-		if got := v.verdict(canary); got.isPlain() {
-			return got.reason()
+		if canary && second == 8 {
+			v.movesOver = v.now
 		}
 	}
 
@@ -76,23 +73,22 @@ func refusing(second uint64) *fleetv1.Edge {
 }
 
 func TestCanaryBesideABusyGroup(t *testing.T) {
-	const frame, rate, room = "max_frame_size", "pushes_per_second", "max_connections"
-	const closes, fails = "closes the connections", "fails the pushes"
+	const closes, fails = "closes or loses", "fails the pushes"
 
 	for name, c := range map[string]struct {
 		fleet busyFleet
 		want  string // empty for a pass
 	}{
-		"it closes everybody":        {busyFleet{differing: frame, green: closing(20, 20, 0)}, closes},
-		"it closes most":             {busyFleet{differing: frame, green: closing(20, 14, 0)}, closes},
-		"it closes most visitors":    {busyFleet{differing: frame, green: closing(320, 290, 0)}, closes},
-		"it closes misbehaving too":  {busyFleet{differing: frame, green: closing(20, 20, 5)}, closes},
-		"it closes only misbehaving": {busyFleet{differing: frame, green: closing(20, 0, 20)}, ""},
-		"a moved client misbehaves":  {busyFleet{differing: frame, green: closing(19, 0, 1)}, ""},
-		"and most tabs are hidden":   {busyFleet{differing: frame, green: closing(3, 0, 1)}, ""},
-		"it delays everybody":        {busyFleet{differing: rate, green: delaying(20, 20)}, fails},
-		"it has too little room":     {busyFleet{differing: room, green: refusing}, "rejects its"},
-		"it delays one client":       {busyFleet{differing: rate, green: delaying(1, 100)}, ""},
+		"it closes everybody":        {busyFleet{green: closing(20, 20, 0)}, closes},
+		"it closes most":             {busyFleet{green: closing(20, 14, 0)}, closes},
+		"it closes most visitors":    {busyFleet{green: closing(320, 290, 0)}, closes},
+		"it closes misbehaving too":  {busyFleet{green: closing(20, 20, 5)}, closes},
+		"it closes only misbehaving": {busyFleet{green: closing(20, 0, 20)}, ""},
+		"a moved client misbehaves":  {busyFleet{green: closing(19, 0, 1)}, ""},
+		"and most tabs are hidden":   {busyFleet{green: closing(3, 0, 1)}, ""},
+		"it delays everybody":        {busyFleet{green: delaying(20, 20)}, fails},
+		"it has too little room":     {busyFleet{green: refusing}, "rejects about"},
+		"it delays one client":       {busyFleet{green: delaying(1, 100)}, ""},
 	} {
 		c.fleet.moved = 20
 		if got := c.fleet.judge(true); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
@@ -110,7 +106,7 @@ func TestRolloutBesideABusyGroup(t *testing.T) {
 			return &fleetv1.Edge{Opened: 10_000 + closes, Connections: 10_000, Activity: activity}
 		}
 
-		fleet := busyFleet{differing: "max_frame_size", moved: 10_000, green: green}
+		fleet := busyFleet{moved: 10_000, green: green}
 		if got := fleet.judge(false); (got != "") != fails {
 			t.Errorf("%d closes a second: got %q, want failed %v", closesPerSecond, got, fails)
 		}

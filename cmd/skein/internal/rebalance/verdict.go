@@ -3,39 +3,37 @@ package rebalance
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
+	"time"
 
-	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/services/presence/balance"
 )
 
-// The constants of the rule. Decision 0058 explains them.
+// The constants that turn counts of failures into clients. Decision 0058 explains them.
 const (
-	// noise multiplies a rate of failures that was measured at another time.
+	// noise multiplies a rate of failures that was measured at another time, or among other clients.
 	noise = 2
+	// connectTries is about how often a rejected client tries to connect in its first seconds.
+	connectTries = 10
 	// fewRejections is more than one forgotten page causes during a rollout.
 	fewRejections = 20
-	// retries is about how often a rejected client tries again before a verdict. A close or a failed push weighs as much.
-	retries = 10
+	// rejoinInterval is the time after which phoenix.js repeats a join that keeps being rejected.
+	rejoinInterval = 10 * time.Second
 )
 
-// verdict compares the failures of the new group with the clients that it serves. Absent clients are in neither.
+// verdict says whether the clients of the new group connect, stay, join and push as well as those of the old one.
+// Clients that stay away are in none of its checks.
 type verdict struct {
 	Passed   bool      `json:"passed"`
 	Reason   string    `json:"reason,omitempty"` // why it has not
 	Moved    int64     `json:"moved"`
 	Accepted int64     `json:"accepted"` // connections
 	Channels int64     `json:"channels"`
+	Checks   []check   `json:"checks"`
 	Failures []failure `json:"rejected"`
 	Options  []string  `json:"differing_options,omitempty"`
 
 	from, to string
-	canary   bool
-
-	overdue  int64 // moved clients that have had time to arrive
-	idle     bool  // neither group has had clients to deploy, so only new visitors can be rejected
-	tookOver bool  // the new group has gained as many clients as the old one had, so it keeps none of them out
 }
 
 // failure counts the failures of the new group for one cause.
@@ -43,141 +41,212 @@ type failure struct {
 	Kind   string `json:"kind"`
 	Reason string `json:"reason"`
 	Count  int64  `json:"count"`
-	Usual  int64  `json:"usual"`            // so many would be normal in the old group too
-	Option string `json:"option,omitempty"` // missing if the reason does not count
-
-	hitsMost bool // of the clients of a canary
+	Usual  int64  `json:"usual"` // so many would be normal in the old group too
 }
 
-// verdict judges the new group. For a canary, the clients that it had before, such as testers, do not speak for it.
-func (v *evidence) verdict(canary bool) verdict { return v.compare(v.count(v.to), canary) }
-
-// failedEarlier reports whether the new group would fail if its failures before this command counted too, as when a
-// failed command is repeated. They do not, because a reload may have corrected the option since.
-func (v *evidence) failedEarlier() bool {
-	target := v.count(v.to)
-	target.failures = target.allFailures
-	return !v.established && v.compare(target, false).failed()
-}
-
-// failsIfOptionsDiffer reports whether the new group would fail if it differed from the old one in every limit.
-func (v *evidence) failsIfOptionsDiffer() bool {
-	assumed := *v
-	assumed.differing = slices.Concat(slices.Collect(maps.Values(limits))...)
-	return assumed.verdict(false).failed()
-}
-
-// compare returns the verdict for the counts of the new group.
-func (v *evidence) compare(target tally, canary bool) verdict {
-	source := v.usual()
-	result := verdict{
-		Moved: source.moved, Accepted: target.held + target.accepted, Channels: target.channels,
-		Failures: []failure{}, Options: v.differing, from: v.from, to: v.to, canary: canary,
-	}
-	if canary {
-		result.Accepted, result.Channels = target.accepted, max(v.mostChannels-target.heldChannels, 0)
-		result.overdue = source.moved
-	} else {
-		old := v.count(v.from)
-		result.overdue = v.overdue
-		result.idle = old.held+old.moved+target.held == 0
-
-		// When a failed command is repeated, the few clients that are left say nothing about the others.
-		gained := min(target.open-target.held, target.accepted)
-		result.tookOver = old.held > target.held && gained >= old.held
-	}
-
-	byName := func(a, b cause) int { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.reason, b.reason)) }
-	for _, c := range slices.SortedFunc(maps.Keys(target.failures), byName) {
-		if count := target.failures[c]; count > 0 {
-			f := failure{Kind: c.kind, Reason: c.reason, Count: count, hitsMost: canary && v.audience.isMostlyHit(target, c)}
-			f.Usual = v.usualCount(source, c, f.hitsMost)
-			f.Option = c.optionBehind(v.differing)
-			result.Failures = append(result.Failures, f)
-		}
-	}
-	return result
-}
-
-// usualCount estimates how many failures the old group would have had by now. Forgotten pages try again at a steady
-// rate, so the seconds before the first move show that rate, or else the average of the old group does. A wrong option
-// also hits the new visitors of those seconds, but the old group has never counted these.
-func (v *evidence) usualCount(source tally, c cause, hitsMost bool) int64 {
-	early := min(v.early[c], source.allFailures[c])
-	rate := max(float64(early)/max(v.earlyPeriod, balance.StepInterval).Seconds(), source.averageRate[c])
-	period := v.now.Sub(v.began)
-
-	// A few clients can bring all failures of the old group along, but most clients have only their share. That shows
-	// only at the end of the watch, because clients that are closed again and again arrive before the moved ones.
-	if hitsMost && !c.isRetried() && v.now.Sub(v.active) >= choice.LongestWatch {
-		rate *= v.audience.share(source, period)
-	}
-	usual := int64(math.Ceil(noise * rate * period.Seconds()))
-
-	// A moved client repeats each of its forbidden joins, however long ago the old group has rejected it.
-	if c.kind == ofJoins {
-		return max(usual, source.allFailures[c])
-	}
-	return usual
-}
-
-// excess returns the failures of some kinds that count against the new group.
-func (v verdict) excess(kinds ...string) (sum int64) {
-	for _, f := range v.Failures {
-		if f.Option != "" && slices.Contains(kinds, f.Kind) {
-			sum += max(f.Count-f.Usual, 0)
-		}
-	}
-	return sum
-}
-
-// harm weighs the failures that count.
-func (v verdict) harm() int64 {
-	joins := v.excess(ofJoins)
-	if !v.canary && v.Channels > v.Accepted { // it may remove one of many namespaces on purpose
-		joins = joins * v.Accepted / v.Channels
-	}
-	return v.excess(ofConnections) + joins + retries*v.excess(ofCloses, ofPushes)
-}
-
-// served returns the clients that speak for the new group, and at least one.
-func (v verdict) served() int64 {
-	clients := v.Accepted - v.excess(ofCloses)
-	if v.excess(ofJoins) > 0 {
-		clients = min(clients, v.Channels)
-	}
-	return max(clients, 1)
-}
-
-// failed is the rule: the harm reaches the number of served clients. A plain rollout succeeds in doubt, so it excuses
-// what a forgotten page can cause, and the clients that were rejected only until they had fetched a new token.
-func (v verdict) failed() bool {
-	harm, rejected := v.harm(), v.excess(ofConnections)
-	if !v.canary && (rejected <= fewRejections || v.tookOver) {
-		harm -= rejected
-	}
-	return harm >= v.served() && (!v.idle || harm > fewRejections)
-}
-
-// isSuspect reports whether the new group would fail without the excuses of a plain rollout.
-func (v verdict) isSuspect() bool {
-	if v.tookOver {
-		return v.harm()-v.excess(ofConnections) >= v.served()
-	}
-	return v.harm() >= v.served()
-}
-
-// failsConnected reports many failures of clients that have a socket, which no new token would mend.
-func (v verdict) failsConnected() bool { return v.excess(ofJoins, ofCloses, ofPushes) > fewRejections }
-
-// isPlain reports a failure that has already hit so many clients that the command should not wait for the last move.
-func (v verdict) isPlain() bool {
-	manyLost := v.overdue-v.Accepted > fewRejections
-	return v.failed() && (manyLost || v.failsConnected())
-}
+func (v verdict) failed() bool { return slices.ContainsFunc(v.Checks, check.fails) }
 
 // hasArrivals reports whether the new group has accepted a client, without then rejecting every join.
 func (v verdict) hasArrivals() bool {
 	joinsFail := slices.ContainsFunc(v.Failures, func(f failure) bool { return f.Kind == ofJoins })
 	return v.Accepted > 0 && (v.Channels > 0 || !joinsFail)
+}
+
+// judgement has the counts for one verdict.
+type judgement struct {
+	*evidence
+
+	source, target tally
+	canary         bool
+}
+
+// verdict judges the new group. For a canary, the clients that it had before, such as testers, do not speak for it.
+func (v *evidence) verdict(canary bool) verdict {
+	j := judgement{evidence: v, source: v.usual(), target: v.count(v.to), canary: canary}
+	result := verdict{
+		Moved: whole(j.source.fresh.moved), Accepted: whole(j.connections()), Channels: whole(j.target.channels),
+		Checks:   []check{j.connects(), j.stays(), j.joins(), j.pushes()},
+		Failures: j.failures(), Options: v.differing, from: v.from, to: v.to,
+	}
+
+	if canary {
+		keeps := newCheck(toKeep, v.dips.clients, v.dips.lost, 0)
+		keeps.lenient = true
+		result.Checks = append(result.Checks, keeps)
+		result.Channels = whole(v.mostChannels - j.target.heldChannels)
+	}
+
+	// A plain rollout succeeds in doubt, so a single visitor of an idle fleet does not fail it.
+	for i := range result.Checks {
+		result.Checks[i].lenient = result.Checks[i].lenient || !canary && j.isIdle()
+	}
+	return result
+}
+
+// isIdle reports whether neither group has had clients to deploy.
+func (j judgement) isIdle() bool { return j.source.held+j.source.fresh.moved+j.target.held == 0 }
+
+// connections returns those that the new group has had.
+func (j judgement) connections() float64 {
+	if j.canary {
+		return j.target.fresh.accepted
+	}
+	return j.target.held + j.target.fresh.accepted
+}
+
+// atOnce returns the most clients that the new group has had at the same time.
+func (j judgement) atOnce() float64 {
+	if j.canary {
+		return max(j.mostOpen-j.target.held, 0)
+	}
+	return j.mostOpen
+}
+
+// connects estimates the clients that are left outside from their attempts.
+func (j judgement) connects() check {
+	rejections := j.excess(ofConnections)
+	if j.canary {
+		outside := rejections / connectTries
+		return newCheck(toConnect, j.atOnce()+outside, outside, 0)
+	}
+	if rejections <= fewRejections {
+		return newCheck(toConnect, j.atOnce(), 0, 0)
+	}
+
+	earlier := j.earlier(ofConnections) / connectTries
+	outside := rejections/connectTries + earlier
+	if !j.isIdle() { // a client that has arrived was rejected only until it had fetched a new token
+		old := j.count(j.from)
+		gained := j.target.open - j.target.held
+		outside = min(outside, max(max(old.held, old.fresh.moved)-gained, 0)+earlier)
+	}
+	return newCheck(toConnect, j.target.open+outside, outside, 0)
+}
+
+// stays compares the connections that have ended although their clients have not closed them. In a plain rollout, the
+// clients of a broken connection return to the new group, where they look like any other visitor.
+func (j judgement) stays() check {
+	kinds := []string{ofCloses}
+	if j.canary {
+		kinds = append(kinds, ofLosses)
+	}
+
+	lost := j.excess(kinds...)
+	usual := j.target.fresh.sum(kinds...) - lost
+	return newCheck(toStay, j.connections()-usual, lost, 0)
+}
+
+func (j judgement) joins() check {
+	lost := j.target.fresh.joiners + j.stillFailing(ofJoins, j.target.lifetime.joiners-j.target.fresh.joiners)
+	if j.target.lacksJoiners {
+		lost = j.target.fresh.sum(ofJoins) / (j.rejoins() + 2) // the first attempts come sooner
+	}
+	return newCheck(toJoin, j.clients(), lost, j.usualJoiners())
+}
+
+// usualJoiners returns the share of the old group's clients that lack a topic. Edges of 0.15.0 count only rejections.
+// Each of these is one client, unless clients keep repeating their joins.
+func (j judgement) usualJoiners() float64 {
+	rejections := j.source.fresh.sum(ofJoins)
+	switch {
+	case !j.source.lacksJoiners:
+		return j.usualShare(j.source.lifetime.joiners)
+	case rejections <= j.source.fresh.accepted:
+		return j.usualShare(j.source.lifetime.sum(ofJoins))
+	default:
+		rate := max(rejections/j.rejoins(), j.source.average.sum(ofJoins)*rejoinInterval.Seconds())
+		return rate / max(j.source.held, 1)
+	}
+}
+
+// rejoins returns how often a client has repeated a rejected join during the command.
+func (j judgement) rejoins() float64 {
+	return max(j.now.Sub(j.began).Seconds()/rejoinInterval.Seconds(), 1)
+}
+
+func (j judgement) pushes() check {
+	lost := j.target.fresh.pushers + j.stillFailing(ofPushes, j.target.lifetime.pushers-j.target.fresh.pushers)
+	return newCheck(toPush, j.clients(), lost, j.usualShare(j.source.lifetime.pushers))
+}
+
+// clients returns the connections of the new group, without those that a client has opened again after a close.
+func (j judgement) clients() float64 {
+	return max(j.connections()-j.target.fresh.sum(ofCloses), j.atOnce())
+}
+
+// usualShare divides a number of connections by all that the old group has had, counted as in clients.
+func (j judgement) usualShare(n float64) float64 {
+	return n / max(j.source.lifetime.accepted-j.source.lifetime.sum(ofCloses), j.source.held, 1)
+}
+
+// earlier returns the failures of the new group before a plain rollout, as when a failed command is repeated. They
+// count only beside fresh ones, because a reload may have mended their cause.
+func (j judgement) earlier(kind string) float64 {
+	if j.canary || j.established {
+		return 0
+	}
+	return j.target.lifetime.sum(kind) - j.target.fresh.sum(kind)
+}
+
+// stillFailing returns how many of the connections that edges have counted before the command may have failed again.
+func (j judgement) stillFailing(kind string, counted float64) float64 {
+	return min(counted, j.earlier(kind), j.target.held, j.target.fresh.sum(kind))
+}
+
+// excess returns the failures of some kinds that the old group would not have had.
+func (j judgement) excess(kinds ...string) (sum float64) {
+	for why := range j.target.fresh.failures {
+		if slices.Contains(kinds, why.kind) {
+			sum += max(j.counted(why)-j.expected(why), 0)
+		}
+	}
+	return sum
+}
+
+// counted returns the failures of the new group for a cause.
+func (j judgement) counted(why cause) float64 {
+	if why.kind == ofConnections {
+		return j.entry.failures[why]
+	}
+	return j.target.fresh.failures[why]
+}
+
+// expected estimates how many failures the old group would have had in the place of the new one. Most of them follow
+// the new clients: forgotten pages, short visits, and clients that reconnect after each close.
+func (j judgement) expected(why cause) float64 {
+	rate := j.usualRate(why)
+	ofVisitors := rate * j.entryEnd.Sub(j.began).Seconds()
+	if !j.canary || why.kind != ofCloses && why.kind != ofLosses {
+		return noise * ofVisitors
+	}
+
+	// A connection ends only once. The moved clients of a canary have just their share of the old group's ends. One
+	// client that is closed again and again can make that share look like all, so closes excuse at most half of them.
+	moved := min(j.source.fresh.moved, j.atOnce())
+	share := min(noise*rate*j.now.Sub(j.began).Seconds()/max(j.source.held, 1), 1)
+	if why.kind == ofCloses {
+		share = min(share, 0.5)
+	}
+	return min(ofVisitors, max(j.target.fresh.accepted-moved, 0)) + share*moved
+}
+
+// usualRate returns the failures per second of the old group: on average, during the command, or in the seconds before
+// the first move. A fault also hits the new visitors of those seconds, but the old group has never counted these.
+func (j judgement) usualRate(why cause) float64 {
+	rate := func(n float64, period time.Duration) float64 { return n / max(period, balance.StepInterval).Seconds() }
+	early := min(j.early.failures[why], j.source.lifetime.failures[why])
+	during := rate(j.source.fresh.failures[why], j.now.Sub(j.began))
+	return max(j.source.average.failures[why], during, rate(early, j.earlyPeriod))
+}
+
+// failures lists those of the new group, which only explain the verdict.
+func (j judgement) failures() []failure {
+	all := []failure{}
+	byName := func(a, b cause) int { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.reason, b.reason)) }
+	for _, why := range slices.SortedFunc(maps.Keys(j.target.fresh.failures), byName) {
+		if count := whole(j.counted(why)); count > 0 {
+			all = append(all, failure{Kind: why.kind, Reason: why.reason, Count: count, Usual: whole(j.expected(why))})
+		}
+	}
+	return all
 }

@@ -2,8 +2,6 @@ package rebalance
 
 import (
 	"errors"
-	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -19,26 +17,37 @@ func counts(reason string, n uint64) []*fleetv1.ReasonCount {
 	return []*fleetv1.ReasonCount{{Reason: reason, Count: n}}
 }
 
+// rejectedJoins is the activity of an edge that has rejected some joins of some connections.
+func rejectedJoins(reason string, joins, connections uint64) *fleetv1.Activity {
+	return &fleetv1.Activity{RejectedJoins: counts(reason, joins), RejectedJoiners: &connections}
+}
+
+func failedPushes(reason string, pushes, connections uint64) *fleetv1.Activity {
+	return &fleetv1.Activity{FailedPushes: counts(reason, pushes), FailedPushers: counts(reason, connections)}
+}
+
 // judged returns the verdict after 20 of 100 clients have left blue. The reports are those of green, one after the
 // other.
 func judged(canary bool, reports ...*fleetv1.Edge) verdict {
 	return judgedBeside(nil, nil, canary, reports...)
 }
 
-// judgedBeside is judged for a blue with an activity, and for groups whose options differ.
-func judgedBeside(usual *fleetv1.Activity, differing []string, canary bool, reports ...*fleetv1.Edge) verdict {
-	look := func(seconds int, moved uint64, report *fleetv1.Edge) snapshot {
+// judgedBeside is judged for a blue with an activity at the start, and another one afterwards.
+func judgedBeside(before, after *fleetv1.Activity, canary bool, reports ...*fleetv1.Edge) verdict {
+	look := func(seconds int, moved uint64, usual *fleetv1.Activity, report *fleetv1.Edge) snapshot {
 		green := &fleetv1.Edge{Id: "g1", Incarnation: 1, Group: "green", UptimeMs: 60_000}
 		proto.Merge(green, report)
-		blue := &fleetv1.Edge{Id: "b1", Group: "blue", Connections: 100 - moved, Moved: moved, UptimeMs: 60_000}
-		blue.Activity = usual
-		return snapshot{at: time.Unix(int64(seconds), 0), edges: []*fleetv1.Edge{blue, green}, differing: differing}
+		green.Connections = green.GetOpened() - green.GetOpenedForRejection()
+
+		blue := &fleetv1.Edge{Id: "b1", Group: "blue", Opened: 100, Connections: 100 - moved, Moved: moved}
+		blue.UptimeMs, blue.Activity = 60_000, usual
+		return snapshot{at: time.Unix(int64(seconds), 0), edges: []*fleetv1.Edge{blue, green}}
 	}
 
 	stored := &fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
-	v := newEvidence(stored, look(0, 0, reports[0]))
+	v := newEvidence(stored, look(0, 0, before, reports[0]))
 	for i, report := range reports[1:] {
-		v.note(look(10+i, 20, report))
+		v.note(look(10+i, 20, after, report))
 	}
 	return v.verdict(canary)
 }
@@ -48,32 +57,29 @@ func TestVerdictOfACanary(t *testing.T) {
 	sockets := func(reason string, n uint64) *fleetv1.Activity {
 		return &fleetv1.Activity{RejectedSockets: counts(reason, n)}
 	}
-	joins := func(reason, logged string, n uint64) *fleetv1.Activity {
-		return &fleetv1.Activity{RejectedJoins: counts(reason, n), JoinRejections: counts(logged, n)}
+	joining := func(channels uint64, reason string, joins, connections uint64) []*edge {
+		return []*edge{{}, {Opened: 20, Channels: channels, Activity: rejectedJoins(reason, joins, connections)}}
 	}
-	unmatched := joins("join_unmatched", "unmatched topic", 20)
+	expired := func(n uint64) []*edge { return []*edge{{}, {Opened: 20, Activity: sockets("token_expired", n)}} }
+	unmatched := rejectedJoins("join_unmatched", 20, 20)
 
 	for name, c := range map[string]struct {
 		reports          []*edge
 		failed, arrivals bool
 	}{
-		"nobody returns": {[]*edge{{}, {}}, false, false},
-		"expired tokens": {[]*edge{{}, {Opened: 20, Activity: sockets("token_expired", 90)}}, false, true},
-		"expired tokens in joins": {
-			[]*edge{{}, {Opened: 20, Channels: 5, Activity: joins("join_unauthorized", "token expired", 90)}}, false, true,
-		},
-		"a wrong key for joins": {
-			[]*edge{{}, {Opened: 20, Activity: joins("join_unauthorized", "token invalid", 20)}}, true, false,
-		},
-		"a handler rejects all joins": {
-			[]*edge{{}, {Opened: 20, Activity: joins("join_refused", "refused by the handler", 90)}}, false, false,
-		},
-		"one of two joins fails once": {[]*edge{{}, {Opened: 20, Channels: 20, Activity: unmatched}}, true, true},
-		"one of ten joins fails once": {[]*edge{{}, {Opened: 20, Channels: 180, Activity: unmatched}}, true, true},
-		"few clients lose a topic": {
-			[]*edge{{}, {Opened: 20, Channels: 180, Activity: joins("join_unmatched", "unmatched topic", 5)}}, false, true,
-		},
-		"a wrong path": {[]*edge{{}, {Activity: sockets("path", 90)}}, true, false},
+		"nobody returns":                {[]*edge{{}, {}}, false, false},
+		"expired tokens":                {expired(90), true, true},
+		"each token is fetched again":   {expired(40), false, true},
+		"expired tokens in joins":       {joining(5, "join_unauthorized", 90, 15), true, true},
+		"a wrong key for joins":         {joining(0, "join_unauthorized", 20, 20), true, false},
+		"a handler rejects all joins":   {joining(0, "join_refused", 90, 20), true, false},
+		"a handler has had a hiccup":    {joining(40, "join_refused", 60, 0), false, true},
+		"one of two joins fails once":   {joining(20, "join_unmatched", 20, 20), true, true},
+		"one of ten joins fails once":   {joining(180, "join_unmatched", 20, 20), true, true},
+		"few clients lose a topic":      {joining(180, "join_unmatched", 5, 5), false, true},
+		"one client repeats many joins": {joining(38, "join_refused", 900, 1), false, true},
+		"a reason of a later release":   {joining(20, "unheard_of", 20, 20), true, true},
+		"a wrong path":                  {[]*edge{{}, {Activity: sockets("path", 90)}}, true, false},
 		"rejected clients get a socket": {
 			[]*edge{{}, {Opened: 21, OpenedForRejection: 21, Activity: sockets("token_invalid", 20)}}, true, false,
 		},
@@ -95,78 +101,92 @@ func TestVerdictOfACanary(t *testing.T) {
 
 func TestOneRuleJudgesWhatFollowsTheJoin(t *testing.T) {
 	closes := func(reason string, n uint64) *fleetv1.Activity { return &fleetv1.Activity{Closed: counts(reason, n)} }
-	denied := &fleetv1.Activity{FailedPushes: counts("push_denied", 5)}
-	full := &fleetv1.Activity{RefusedConnections: counts("full", 90)}
+	full := &fleetv1.Activity{RefusedConnections: counts("full", 900)}
 
 	for name, c := range map[string]struct {
 		blue, green *fleetv1.Activity
-		differing   string
 		reason      string // empty for a pass
 	}{
-		"a small frame":             {nil, closes("too_big", 2), "max_frame_size", "closes the connections"},
-		"a small frame of a mount":  {nil, closes("too_big", 2), `mounts["/v2.ws"].max_frame_size`, "closes the"},
-		"one client of twenty":      {nil, closes("too_big", 1), "max_frame_size", ""},
-		"the same frame":            {nil, closes("too_big", 50), "idle_timeout", ""},
-		"blue closes them too":      {closes("too_big", 60), closes("too_big", 15), "max_frame_size", ""},
-		"blue closes far fewer":     {closes("too_big", 6), closes("too_big", 15), "max_frame_size", "closes the"},
-		"clients leave":             {nil, closes("client", 50), "max_frame_size", ""},
-		"a short idle timeout":      {nil, closes("idle", 20), "idle_timeout", "closes the connections"},
-		"a rule for pushes":         {nil, denied, `namespaces["room:*"].push`, "fails the pushes"},
-		"another rule of the topic": {nil, denied, `namespaces["room:*"].history.size`, ""},
-		"too few connections":       {nil, full, "max_connections", "rejects its clients"},
-		"a full machine":            {nil, full, "", ""},
+		"two clients of twenty":   {nil, closes("too_big", 2), ""},
+		"six clients of twenty":   {nil, closes("too_big", 6), ""},
+		"seven clients of twenty": {nil, closes("too_big", 7), "green closes or loses 7 of 20 connections"},
+		"a reason without option": {nil, closes("internal", 20), "closes"},
+		"blue closes far fewer":   {closes("too_big", 6), closes("too_big", 15), "closes"},
+		"clients leave":           {nil, closes("client", 20), ""},
+		"clients are moved":       {nil, closes("restart", 20), ""},
+		"a short idle timeout":    {nil, closes("idle", 20), "closes"},
+		"few pushes are denied":   {nil, failedPushes("push_denied", 500, 5), ""},
+		"all pushes are denied":   {nil, failedPushes("push_denied", 20, 20), "fails the pushes of 20 of 20"},
+		"blue delays them too":    {failedPushes("rate_limited", 600, 90), failedPushes("rate_limited", 30, 20), ""},
+		"blue rejects joins too":  {rejectedJoins("join_refused", 90, 90), rejectedJoins("join_refused", 99, 20), ""},
+		"blue rejects one client": {rejectedJoins("refused", 9000, 1), rejectedJoins("refused", 20, 20), "joins"},
 	} {
 		for _, canary := range []bool{true, false} {
 			green := &fleetv1.Edge{Opened: 20, Channels: 20, Activity: c.green}
-			v := judgedBeside(c.blue, strings.Fields(c.differing), canary, &fleetv1.Edge{}, green)
+			v := judgedBeside(c.blue, c.blue, canary, &fleetv1.Edge{}, green)
 			if v.failed() != (c.reason != "") || v.failed() && !strings.Contains(v.reason(), c.reason) {
 				t.Errorf("%s: got %+v, want %q", name, v, c.reason)
 			}
 		}
 	}
+
+	if v := judged(true, &fleetv1.Edge{}, &fleetv1.Edge{Opened: 2, Activity: full}); !v.failed() {
+		t.Errorf("a full machine: got %+v, want a failure", v)
+	}
 }
 
-func TestRaisedLimitFailsNoGroup(t *testing.T) {
-	limited := func(n uint64) *fleetv1.Activity { return &fleetv1.Activity{FailedPushes: counts("rate_limited", n)} }
-	denied := &fleetv1.Activity{FailedPushes: counts("push_denied", 30)}
+func TestEdgesOfTheLastReleaseCountOnlyRejections(t *testing.T) {
+	old := func(joins uint64) *fleetv1.Activity {
+		return &fleetv1.Activity{RejectedJoins: counts("join_refused", joins)}
+	}
+	all := rejectedJoins("join_refused", 60, 20)
 
 	for name, c := range map[string]struct {
-		blue, green *fleetv1.Activity
-		failed      bool
+		before, after, green *fleetv1.Activity
+		failed               bool
 	}{
-		"blue delays more":   {limited(600), limited(30), false},
-		"blue delays none":   {nil, limited(30), true},
-		"a rule is no limit": {nil, denied, true},
+		"blue rejects nobody":                {nil, nil, all, true},
+		"one client of blue repeats a join":  {old(120), old(121), all, true},
+		"all clients of blue repeat a join":  {old(600), old(680), all, false},
+		"blue has rejected each client once": {old(100), old(100), all, false},
+		"an old green rejects everybody":     {nil, nil, old(60), true},
+		"an old green rejects one client":    {nil, nil, old(4), false},
 	} {
-		look := func(seconds int64, moved uint64, activity *fleetv1.Activity) snapshot {
-			edges := []*fleetv1.Edge{
-				{Id: "b1", Group: "blue", Moved: moved, UptimeMs: 60_000, Activity: c.blue},
-				{Id: "g1", Group: "green", Opened: moved, Channels: moved, UptimeMs: 60_000, Activity: activity},
-			}
-			return snapshot{at: time.Unix(seconds, 0), edges: edges, differing: []string{"push", "pushes_per_second"}}
-		}
-
-		v := newEvidence(&fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}, look(0, 0, nil))
-		v.note(look(10, 20, c.green))
-		for _, canary := range []bool{true, false} {
-			if got := v.verdict(canary); got.failed() != c.failed {
-				t.Errorf("%s: got %+v, want failed %v", name, got, c.failed)
-			}
+		green := &fleetv1.Edge{Opened: 20, Channels: 20, Activity: c.green}
+		if v := judgedBeside(c.before, c.after, true, &fleetv1.Edge{}, green); v.failed() != c.failed {
+			t.Errorf("%s: got %+v, want failed %v", name, v, c.failed)
 		}
 	}
 }
 
-func TestPlainRolloutChangesNamespacesOnPurpose(t *testing.T) {
-	for rejected, fails := range map[uint64]bool{20: false, 79: false, 80: true} {
-		activity := &fleetv1.Activity{RejectedJoins: counts("join_unmatched", rejected)}
-		v := judged(false, &fleetv1.Edge{}, &fleetv1.Edge{Opened: 20, Channels: 80, Activity: activity})
-		if v.failed() != fails {
-			t.Errorf("%d rejected joins beside 80 channels: got %+v, want failed %v", rejected, v, fails)
+// The manual names these numbers.
+func TestSmallestFailures(t *testing.T) {
+	for clients, least := range map[float64]float64{1: 1, 5: 4, 20: 7, 100: 20, 1_000_000: 100_826} {
+		if newCheck(toStay, clients, least-1, 0).fails() || !newCheck(toStay, clients, least, 0).fails() {
+			t.Errorf("want that %v of %v clients are the fewest that fail a check", least, clients)
 		}
 	}
+}
 
-	if showsLate([]string{`namespaces["feed:*"]`}) || !showsLate([]string{`namespaces["feed:*"].push`}) {
-		t.Error("want a longer watch for a changed rule, but none for a removed namespace")
+func TestOnlyChannelsThatReturnAreADip(t *testing.T) {
+	type sample struct{ accepted, open, channels float64 }
+	for name, c := range map[string]struct {
+		samples []sample
+		lost    int64
+	}{
+		"all join again":            {[]sample{{20, 20, 40}, {20, 20, 0}, {20, 20, 40}}, 20},
+		"those that are left do":    {[]sample{{20, 20, 40}, {20, 8, 0}, {20, 8, 16}}, 8},
+		"a large client leaves":     {[]sample{{20, 20, 240}, {20, 19, 40}, {20, 19, 40}}, 0},
+		"and another one arrives":   {[]sample{{20, 20, 240}, {20, 19, 40}, {21, 20, 240}}, 0},
+		"late joins follow leavers": {[]sample{{20, 20, 20}, {20, 10, 10}, {20, 10, 20}}, 0},
+	} {
+		var d dips
+		for _, s := range c.samples {
+			d.note(tally{open: s.open, channels: s.channels, fresh: counters{accepted: s.accepted}})
+		}
+		if whole(d.lost) != c.lost {
+			t.Errorf("%s: got %v lost clients, want %d", name, d.lost, c.lost)
+		}
 	}
 }
 
@@ -179,24 +199,11 @@ func TestStoredVerdictKeepsToItsLimit(t *testing.T) {
 	}
 }
 
-func TestManualHasTheCauses(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/reference/rollouts.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	for _, c := range slices.Concat(slices.Collect(maps.Keys(rules)), slices.Collect(maps.Keys(limits))) {
-		if !strings.Contains(string(page), "`"+c.reason+"`") {
-			t.Errorf("docs/reference/rollouts.md lacks %s", c.reason)
-		}
-	}
-}
-
 func TestPlainRolloutToleratesOneForgottenPage(t *testing.T) {
 	for n, want := range map[uint64]bool{12: false, 21: true} {
 		rejected := &fleetv1.Activity{RejectedSockets: counts("token_invalid", n)}
 		v := judged(false, &fleetv1.Edge{}, &fleetv1.Edge{Activity: rejected})
-		if v.failed() != want || !strings.Contains(v.details()[0], "compare its token_secrets") {
+		if v.failed() != want || !strings.Contains(v.details()[0], "with token_invalid") {
 			t.Errorf("got %+v, want failed %v", v, want)
 		}
 	}

@@ -2,24 +2,23 @@ package rebalance
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 )
 
-// reason names the kind of failure that does the most harm.
+// reason describes the first check that fails.
 func (v verdict) reason() string {
-	closes, pushes := retries*v.excess(ofCloses), retries*v.excess(ofPushes)
-	switch max(closes, pushes, v.excess(ofJoins), v.excess(ofConnections)) {
-	case closes:
-		return v.to + " closes the connections of its clients"
-	case pushes:
-		return v.to + " fails the pushes of its clients"
-	case v.excess(ofJoins):
-		return fmt.Sprintf("%s rejects the joins of its clients, and has %s", v.to, output.Counted(v.Channels, "channel"))
-	default:
-		return fmt.Sprintf("%s rejects its clients, and has accepted %s", v.to, output.Counted(v.Accepted, "connection"))
-	}
+	c := v.Checks[slices.IndexFunc(v.Checks, check.fails)]
+	text := map[string]string{
+		toConnect: "%s rejects about %d of %d clients",
+		toStay:    "%s closes or loses %d of %d connections",
+		toJoin:    "%s rejects the joins of %d of %d clients",
+		toKeep:    "%s does not keep the channels of about %d of %d clients, which have to join again",
+		toPush:    "%s fails the pushes of %d of %d clients",
+	}[c.Need]
+	return fmt.Sprintf(text, v.to, c.Lost, c.Clients)
 }
 
 // achievement is the reason why a verdict has passed.
@@ -50,15 +49,10 @@ func (v verdict) details() []string {
 	var lines []string
 	for _, f := range v.Failures {
 		line := fmt.Sprintf("%s %s with %s", v.to, f.deed(), f.Reason)
-		switch {
-		case f.Option == "":
-			line += ", which does not count, because it depends on the clients, the load or your handlers."
-		case f.Count <= f.Usual:
-			line += fmt.Sprintf(", as %s does too; this depends on %s.", v.from, f.Option)
-		default:
-			line += fmt.Sprintf("; compare its %s with %s.", f.Option, v.from)
+		if f.Count <= f.Usual {
+			line += ", as " + v.from + " does too"
 		}
-		lines = append(lines, line)
+		lines = append(lines, line+".")
 	}
 	return lines
 }
@@ -69,7 +63,9 @@ func (f failure) deed() string {
 		return "rejected " + output.Counted(f.Count, "join")
 	case f.Kind == ofCloses:
 		return "closed " + output.Counted(f.Count, "connection")
-	case f.Reason == "rate_limited":
+	case f.Kind == ofLosses:
+		return "lost " + output.Counted(f.Count, "connection")
+	case f.Kind == ofPushes && f.Reason == "rate_limited":
 		return fmt.Sprintf("paused its clients for %d s", f.Count)
 	case f.Kind == ofPushes && f.Count == 1:
 		return "failed 1 push"

@@ -185,7 +185,8 @@ func (h *Hints) follow(now time.Time) {
 		h.running = hint.Rebalancing
 	}
 
-	if hint != nil && !h.overrides.GetPaused() {
+	paused := h.overrides.GetPaused() && !choice.OverridesPause(h.overrides.GetRollout())
+	if hint != nil && !paused {
 		next.Weight = min(max(hint.GetWeight(), MinWeight), MaxWeight)
 		next.MovedUntil = hint.GetMovedUntil()
 		next.Rate = rate(hint.GetRate())

@@ -141,6 +141,7 @@ func (s *Session) observe(effect protocol.Effect) {
 			deps.gaps.Add(1)
 		}
 	case protocol.JoinWorked:
+		s.joinWorked(e.Channel.Topic())
 		deps.counter(steps.Join).Worked(e.Channel.Topic())
 	case protocol.Limited:
 		if e.Limit == steps.PushRate {
@@ -155,12 +156,14 @@ func (s *Session) observe(effect protocol.Effect) {
 		s.pushRejected(e.Reason)
 		deps.stepFailed(steps.Push, e.Reason, e.Topic, e.Event, e.Detail)
 	case protocol.Rejected:
+		s.joinRejected(e.Topic)
 		deps.stepFailed(steps.Join, e.Reason, e.Topic, "", e.Detail)
 		if deps.Rejected != nil {
 			deps.Rejected(e.Topic, e.User, e.Reason)
 		}
 		s.recordJoin(e.Topic, e.User, e.Reason, e.Detail)
 	case protocol.JoinUnserved:
+		s.joinRejected(e.Topic)
 		deps.stepFailed(steps.Join, e.Reason, e.Topic, "", "")
 		s.recordJoin(e.Topic, e.User, e.Reason, "a router, a handler or a history did not serve the join")
 	case protocol.Ended:

@@ -13,7 +13,9 @@ type listing struct {
 	user  userKey // the first user, or 0
 	place place
 
-	counted uint8 // a bit for each [pushFailure] that has counted the session; here it costs no memory
+	// Here, these cost no memory.
+	counted uint8     // a bit for each [pushFailure] that has counted the session
+	lacking topicMark // of the topic whose rejected join has counted the session, or 0
 }
 
 // place says which index has the connection of a session.

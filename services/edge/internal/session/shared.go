@@ -113,6 +113,8 @@ type Shared struct {
 	gaps      atomic.Uint64 // the other joins with a cursor
 	finishing finishing
 	closures  sync.Map // the [closure] of each *Session that is closing
+
+	rejectedJoiners atomic.Int64
 }
 
 // NewShared returns the common data of the sessions of a mount.

@@ -136,6 +136,27 @@ func TestLateEdgeIsNamedUntilItRecovers(t *testing.T) {
 	}
 }
 
+func TestEdgeIsNotListedOnceItIsReady(t *testing.T) {
+	w := newWorld()
+	w.edges[0].State = fleetv1.EdgeState_EDGE_STATE_STARTING
+	if problems := w.tick(15).GetProblems(); len(problems) != 1 {
+		t.Fatalf("got %v, want that the edge is not ready", problems)
+	}
+
+	w.edges[0].State = fleetv1.EdgeState_EDGE_STATE_READY
+	if problems := w.tick(1).GetProblems(); len(problems) > 0 {
+		t.Errorf("got %v", problems)
+	}
+}
+
+func TestNoMoreClientsHaveMovedThanThereAre(t *testing.T) {
+	w := newWorld()
+	w.status.Current = &fleetv1.Record{Began: timestamppb.New(start), Predicted: 102, Moved: 103}
+	if got := w.tick(1).GetHeadline().GetDetail(); got != "103 of 103 clients have moved." {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestEvents(t *testing.T) {
 	w := newWorld()
 	w.tick(10)

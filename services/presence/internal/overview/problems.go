@@ -28,6 +28,7 @@ type problem struct {
 
 	first, last time.Time     // observations
 	delay       time.Duration // before it is shown
+	absent      bool          // from the latest sample
 }
 
 // isOutage reports whether a check finds that no client is served. That explains most other problems of the moment.
@@ -37,6 +38,14 @@ func isOutage(check string) bool {
 
 // shown reports whether the problem has lasted long enough.
 func (p *problem) shown() bool { return p.last.Sub(p.first) >= p.delay }
+
+// listed reports whether the problem belongs on the page now. Trouble and measured values stay for recoveryTime. Any
+// other notice states a fact, which must not be shown when it no longer holds.
+func (p *problem) listed() bool {
+	measured := string(p.Check) == checks.RouterQueue.Name() || string(p.Check) == checks.ClockSkew.Name()
+	lingers := measured || p.Check.Severity().Level == fleetv1.Level_LEVEL_TROUBLE
+	return p.shown() && (lingers || !p.absent)
+}
 
 // ended reports whether the problem has been absent long enough.
 func (p *problem) ended(now time.Time) bool {
@@ -74,6 +83,7 @@ func (all problems) step(now time.Time, found []doctor.Finding, settled bool) {
 	}
 
 	for k, p := range all {
+		p.absent = p.last.Before(now)
 		if p.ended(now) {
 			delete(all, k)
 		}
@@ -94,7 +104,7 @@ func (all problems) restore(before []*fleetv1.Problem) {
 func (all problems) list() []*fleetv1.Problem {
 	var list []*fleetv1.Problem
 	for _, p := range all {
-		if !p.shown() {
+		if !p.listed() {
 			continue
 		}
 		severity := p.Check.Severity()

@@ -125,6 +125,7 @@ func rebalancing(s *fleetv1.Status) *fleetv1.RebalancingOverview {
 		Phase: s.GetPhase(), Reason: s.GetPlan().GetReason(), Gates: s.GetGates(), Overrides: s.GetOverrides(),
 		Began: current.GetBegan(), Predicted: uint32(min(current.GetPredicted(), 1<<32-1)), Moved: uint32(min(current.GetMoved(), 1<<32-1)),
 	}
+	o.Predicted = max(o.GetPredicted(), o.GetMoved()) // a client that returns to its old edge moves twice
 	if current != nil {
 		o.Reason, o.Rate = current.GetReason(), s.GetPlan().GetRate()
 		o.SecondsLeft = (time.Duration(min(s.GetPlan().GetDurationMs(), 1<<40)) * time.Millisecond).Round(time.Second).Seconds()

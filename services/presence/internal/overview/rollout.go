@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,6 +32,8 @@ func rolloutMoves(o *fleetv1.Overview) *fleetv1.Headline {
 	h.Detail += pace(o)
 
 	switch {
+	case s.GetBlocked():
+		return rolloutResult(o)
 	case s.GetCanary() && s.GetStage() == fleetv1.RolloutStage_ROLLOUT_STAGE_RUNNING:
 		h.Title = "A canary is testing group " + s.GetTo()
 		h.Detail = "The other clients stay in group " + s.GetFrom() + "."
@@ -55,7 +58,7 @@ func rolloutResult(o *fleetv1.Overview) *fleetv1.Headline {
 		h.Title = "The canary in group " + s.GetTo()
 	}
 	if s.GetServing() != "" {
-		h.Detail = "Group " + s.GetServing() + " gets the new clients."
+		h.Detail = cmp.Or(s.GetStandIn(), "Group "+s.GetServing()+" gets the new clients.")
 	}
 
 	switch {
@@ -65,6 +68,9 @@ func rolloutResult(o *fleetv1.Overview) *fleetv1.Headline {
 		if !stored.GetAbort() { // its clients stay in the group that has failed them
 			h.Level = fleetv1.Level_LEVEL_TROUBLE
 		}
+	case s.GetBlocked():
+		h.Title = "Clients cannot move to group " + stored.GetTo()
+		h.Detail = s.GetSummary()
 	case !stored.GetPaused():
 		return nil
 	case s.GetStage() == fleetv1.RolloutStage_ROLLOUT_STAGE_PASSED:

@@ -40,26 +40,39 @@ func (s fleet) CompareOptions(
 	})
 	survey.CallEdges(ctx)
 
-	resp := &fleetv1.CompareOptionsResponse{}
-	optionsOf := func(ids []string) (all []digests) {
+	resp := &fleetv1.CompareOptionsResponse{Changes: map[string]string{}}
+	rulesOf := func(ids []string) (all []doctor.Rules) {
 		for _, id := range ids {
-			c := survey.Processes[id].Node.GetConfiguration()
-			if len(c.GetRules()) == 0 {
+			if r := doctor.RulesOf(id, "", survey.Processes[id].Node); len(r.Digests) > 0 {
+				all = append(all, r)
+			} else {
 				resp.Unanswered = append(resp.Unanswered, id)
-				continue
-			}
-
-			own := maps.Clone(c.GetRules())
-			maps.Copy(own, c.GetFixed())
-			maps.DeleteFunc(own, isOwn)
-			if !slices.ContainsFunc(all, func(other digests) bool { return maps.Equal(own, other) }) {
-				all = append(all, own)
 			}
 		}
 		return all
 	}
-	resp.Options = differing(optionsOf(req.GetFrom()), optionsOf(req.GetTo()))
+	from, to := rulesOf(req.GetFrom()), rulesOf(req.GetTo())
+
+	resp.Options = differing(digestsOf(from), digestsOf(to))
+	for _, key := range resp.GetOptions() {
+		if change := doctor.Contrast(key, to, from); change != "" {
+			resp.Changes[key] = change
+		}
+	}
 	return resp, nil
+}
+
+// digestsOf returns the distinct digests of some edges, without the options that each one has for itself.
+func digestsOf(edges []doctor.Rules) (all []digests) {
+	for _, r := range edges {
+		own := maps.Clone(r.Digests)
+		maps.Copy(own, r.Fixed)
+		maps.DeleteFunc(own, func(key, _ string) bool { return doctor.IsOwn(key) })
+		if !slices.ContainsFunc(all, func(other digests) bool { return maps.Equal(own, other) }) {
+			all = append(all, own)
+		}
+	}
+	return all
 }
 
 // routersFailure returns the problem of a router, such as a missing API key, if none has listed an edge.
@@ -115,9 +128,4 @@ func valuesOf(edges []digests, key string) map[string]bool {
 		}
 	}
 	return values
-}
-
-// isOwn reports whether each process or group has its own value of an option.
-func isOwn(key, _ string) bool {
-	return slices.Contains([]string{"id", "listen", "admin", "agent", "advertise", "group", "revision", "config"}, key)
 }

@@ -388,7 +388,10 @@ type Configuration struct {
 	// Sources says which settings the process was given.
 	Sources *Sources `protobuf:"bytes,8,opt,name=sources,proto3" json:"sources,omitempty"`
 	// Fixed has such digests of the options that need a restart.
-	Fixed         map[string]string `protobuf:"bytes,9,rep,name=fixed,proto3" json:"fixed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Fixed map[string]string `protobuf:"bytes,9,rep,name=fixed,proto3" json:"fixed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Values has the value of each option, by the keys of rules and fixed. A secret that is set, and
+	// the user and the query of a URL, are replaced by "(secret)". Release 0.15.0 reports no values.
+	Values        map[string]string `protobuf:"bytes,10,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -482,6 +485,13 @@ func (x *Configuration) GetSources() *Sources {
 func (x *Configuration) GetFixed() map[string]string {
 	if x != nil {
 		return x.Fixed
+	}
+	return nil
+}
+
+func (x *Configuration) GetValues() map[string]string {
+	if x != nil {
+		return x.Values
 	}
 	return nil
 }
@@ -1131,7 +1141,7 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\fStepFailures\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x18\n" +
-	"\aexample\x18\x03 \x01(\tR\aexample\"\xff\x03\n" +
+	"\aexample\x18\x03 \x01(\tR\aexample\"\xfd\x04\n" +
 	"\rConfiguration\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\awatched\x18\x02 \x01(\bR\awatched\x122\n" +
@@ -1141,13 +1151,18 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\x05rules\x18\x06 \x03(\v2(.skein.admin.v1.Configuration.RulesEntryR\x05rules\x12&\n" +
 	"\x0fconnect_in_file\x18\a \x01(\tR\rconnectInFile\x121\n" +
 	"\asources\x18\b \x01(\v2\x17.skein.admin.v1.SourcesR\asources\x12>\n" +
-	"\x05fixed\x18\t \x03(\v2(.skein.admin.v1.Configuration.FixedEntryR\x05fixed\x1a8\n" +
+	"\x05fixed\x18\t \x03(\v2(.skein.admin.v1.Configuration.FixedEntryR\x05fixed\x12A\n" +
+	"\x06values\x18\n" +
+	" \x03(\v2).skein.admin.v1.Configuration.ValuesEntryR\x06values\x1a8\n" +
 	"\n" +
 	"RulesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
 	"\n" +
 	"FixedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Y\n" +
 	"\aSources\x12\x14\n" +
@@ -1205,7 +1220,7 @@ func file_skein_admin_v1_node_proto_rawDescGZIP() []byte {
 	return file_skein_admin_v1_node_proto_rawDescData
 }
 
-var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_skein_admin_v1_node_proto_goTypes = []any{
 	(*NodeInfo)(nil),              // 0: skein.admin.v1.NodeInfo
 	(*Step)(nil),                  // 1: skein.admin.v1.Step
@@ -1223,37 +1238,39 @@ var file_skein_admin_v1_node_proto_goTypes = []any{
 	nil,                           // 13: skein.admin.v1.NodeInfo.SharedOptionsEntry
 	nil,                           // 14: skein.admin.v1.Configuration.RulesEntry
 	nil,                           // 15: skein.admin.v1.Configuration.FixedEntry
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
-	(*v1.RouterActivity)(nil),     // 18: skein.fleet.v1.RouterActivity
+	nil,                           // 16: skein.admin.v1.Configuration.ValuesEntry
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
+	(*v1.RouterActivity)(nil),     // 19: skein.fleet.v1.RouterActivity
 }
 var file_skein_admin_v1_node_proto_depIdxs = []int32{
-	16, // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
-	17, // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
+	17, // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
+	18, // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
 	10, // 2: skein.admin.v1.NodeInfo.log_level:type_name -> skein.admin.v1.LogLevel
 	9,  // 3: skein.admin.v1.NodeInfo.gossip:type_name -> skein.admin.v1.Gossip
 	11, // 4: skein.admin.v1.NodeInfo.sampling:type_name -> skein.admin.v1.Sampling
 	7,  // 5: skein.admin.v1.NodeInfo.findings:type_name -> skein.admin.v1.Finding
 	8,  // 6: skein.admin.v1.NodeInfo.refusals:type_name -> skein.admin.v1.Refusals
-	18, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
+	19, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
 	13, // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
 	3,  // 9: skein.admin.v1.NodeInfo.configuration:type_name -> skein.admin.v1.Configuration
 	1,  // 10: skein.admin.v1.NodeInfo.steps:type_name -> skein.admin.v1.Step
 	2,  // 11: skein.admin.v1.Step.failures:type_name -> skein.admin.v1.StepFailures
-	16, // 12: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
+	17, // 12: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
 	14, // 13: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
 	4,  // 14: skein.admin.v1.Configuration.sources:type_name -> skein.admin.v1.Sources
 	15, // 15: skein.admin.v1.Configuration.fixed:type_name -> skein.admin.v1.Configuration.FixedEntry
-	5,  // 16: skein.admin.v1.Sources.ignored:type_name -> skein.admin.v1.IgnoredSetting
-	16, // 17: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
-	16, // 18: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
-	12, // 19: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
-	16, // 20: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	16, // 16: skein.admin.v1.Configuration.values:type_name -> skein.admin.v1.Configuration.ValuesEntry
+	5,  // 17: skein.admin.v1.Sources.ignored:type_name -> skein.admin.v1.IgnoredSetting
+	17, // 18: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
+	17, // 19: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
+	12, // 20: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
+	17, // 21: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_node_proto_init() }
@@ -1267,7 +1284,7 @@ func file_skein_admin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_admin_v1_node_proto_rawDesc), len(file_skein_admin_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

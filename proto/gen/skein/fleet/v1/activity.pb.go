@@ -115,8 +115,12 @@ type Activity struct {
 	RefusedConnections []*ReasonCount `protobuf:"bytes,10,rep,name=refused_connections,json=refusedConnections,proto3" json:"refused_connections,omitempty"`
 	// FailedPushers counts the connections behind failed_pushes, each once for a reason.
 	FailedPushers []*ReasonCount `protobuf:"bytes,11,rep,name=failed_pushers,json=failedPushers,proto3" json:"failed_pushers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// RejectedJoiners counts the connections behind rejected_joins, each once. A connection no longer
+	// counts when it has joined the rejected topic after all, so the number can fall. Release 0.15.0
+	// does not report it.
+	RejectedJoiners *uint64 `protobuf:"varint,12,opt,name=rejected_joiners,json=rejectedJoiners,proto3,oneof" json:"rejected_joiners,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Activity) Reset() {
@@ -224,6 +228,13 @@ func (x *Activity) GetFailedPushers() []*ReasonCount {
 		return x.FailedPushers
 	}
 	return nil
+}
+
+func (x *Activity) GetRejectedJoiners() uint64 {
+	if x != nil && x.RejectedJoiners != nil {
+		return *x.RejectedJoiners
+	}
+	return 0
 }
 
 // ReasonCount counts events with the same reason.
@@ -893,7 +904,7 @@ var File_skein_fleet_v1_activity_proto protoreflect.FileDescriptor
 
 const file_skein_fleet_v1_activity_proto_rawDesc = "" +
 	"\n" +
-	"\x1dskein/fleet/v1/activity.proto\x12\x0eskein.fleet.v1\"\xae\x05\n" +
+	"\x1dskein/fleet/v1/activity.proto\x12\x0eskein.fleet.v1\"\xf3\x05\n" +
 	"\bActivity\x123\n" +
 	"\x06closed\x18\x01 \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\x06closed\x12B\n" +
 	"\x0erejected_joins\x18\x02 \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\rrejectedJoins\x12&\n" +
@@ -906,7 +917,9 @@ const file_skein_fleet_v1_activity_proto_rawDesc = "" +
 	"\rfailed_pushes\x18\t \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\ffailedPushes\x12L\n" +
 	"\x13refused_connections\x18\n" +
 	" \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\x12refusedConnections\x12B\n" +
-	"\x0efailed_pushers\x18\v \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\rfailedPushers\";\n" +
+	"\x0efailed_pushers\x18\v \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\rfailedPushers\x12.\n" +
+	"\x10rejected_joiners\x18\f \x01(\x04H\x00R\x0frejectedJoiners\x88\x01\x01B\x13\n" +
+	"\x11_rejected_joiners\";\n" +
 	"\vReasonCount\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\"f\n" +
@@ -1022,6 +1035,7 @@ func file_skein_fleet_v1_activity_proto_init() {
 	if File_skein_fleet_v1_activity_proto != nil {
 		return
 	}
+	file_skein_fleet_v1_activity_proto_msgTypes[0].OneofWrappers = []any{}
 	file_skein_fleet_v1_activity_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -999,7 +999,10 @@ type CompareOptionsResponse struct {
 	// Those that each process has for itself, such as id, are omitted.
 	Options []string `protobuf:"bytes,1,rep,name=options,proto3" json:"options,omitempty"`
 	// Unanswered are the ids of the edges whose options are unknown.
-	Unanswered    []string `protobuf:"bytes,2,rep,name=unanswered,proto3" json:"unanswered,omitempty"`
+	Unanswered []string `protobuf:"bytes,2,rep,name=unanswered,proto3" json:"unanswered,omitempty"`
+	// Changes describes the values of those options that are not secret, by key, such as
+	// "1KiB instead of 1MiB". The value of the new group comes first.
+	Changes       map[string]string `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1044,6 +1047,13 @@ func (x *CompareOptionsResponse) GetOptions() []string {
 func (x *CompareOptionsResponse) GetUnanswered() []string {
 	if x != nil {
 		return x.Unanswered
+	}
+	return nil
+}
+
+func (x *CompareOptionsResponse) GetChanges() map[string]string {
+	if x != nil {
+		return x.Changes
 	}
 	return nil
 }
@@ -1805,12 +1815,16 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\x05fleet\x18\x01 \x01(\v2\x15.skein.fleet.v1.FleetR\x05fleet\";\n" +
 	"\x15CompareOptionsRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x03(\tR\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x03(\tR\x02to\"R\n" +
+	"\x02to\x18\x02 \x03(\tR\x02to\"\xdd\x01\n" +
 	"\x16CompareOptionsResponse\x12\x18\n" +
 	"\aoptions\x18\x01 \x03(\tR\aoptions\x12\x1e\n" +
 	"\n" +
 	"unanswered\x18\x02 \x03(\tR\n" +
-	"unanswered\"\x83\x04\n" +
+	"unanswered\x12M\n" +
+	"\achanges\x18\x03 \x03(\v23.skein.fleet.v1.CompareOptionsResponse.ChangesEntryR\achanges\x1a:\n" +
+	"\fChangesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\x04\n" +
 	"\tOverrides\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x16\n" +
@@ -1899,7 +1913,7 @@ func file_skein_fleet_v1_fleet_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_fleet_v1_fleet_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_skein_fleet_v1_fleet_proto_goTypes = []any{
 	(EdgeState)(0),                 // 0: skein.fleet.v1.EdgeState
 	(PaceLimit)(0),                 // 1: skein.fleet.v1.PaceLimit
@@ -1922,44 +1936,46 @@ var file_skein_fleet_v1_fleet_proto_goTypes = []any{
 	(*Canary)(nil),                 // 18: skein.fleet.v1.Canary
 	(*CanaryLimit)(nil),            // 19: skein.fleet.v1.CanaryLimit
 	(*Drain)(nil),                  // 20: skein.fleet.v1.Drain
-	(*timestamppb.Timestamp)(nil),  // 21: google.protobuf.Timestamp
-	(*Activity)(nil),               // 22: skein.fleet.v1.Activity
+	nil,                            // 21: skein.fleet.v1.CompareOptionsResponse.ChangesEntry
+	(*timestamppb.Timestamp)(nil),  // 22: google.protobuf.Timestamp
+	(*Activity)(nil),               // 23: skein.fleet.v1.Activity
 }
 var file_skein_fleet_v1_fleet_proto_depIdxs = []int32{
 	0,  // 0: skein.fleet.v1.Edge.state:type_name -> skein.fleet.v1.EdgeState
-	21, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
+	22, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
 	13, // 2: skein.fleet.v1.Edge.overrides:type_name -> skein.fleet.v1.Overrides
-	22, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
+	23, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
 	4,  // 4: skein.fleet.v1.Edge.pace:type_name -> skein.fleet.v1.Pace
 	1,  // 5: skein.fleet.v1.Pace.limit:type_name -> skein.fleet.v1.PaceLimit
 	3,  // 6: skein.fleet.v1.Fleet.edges:type_name -> skein.fleet.v1.Edge
 	6,  // 7: skein.fleet.v1.Fleet.unheard:type_name -> skein.fleet.v1.UnheardEdge
 	5,  // 8: skein.fleet.v1.ListResponse.fleet:type_name -> skein.fleet.v1.Fleet
 	5,  // 9: skein.fleet.v1.WatchResponse.fleet:type_name -> skein.fleet.v1.Fleet
-	17, // 10: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
-	20, // 11: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
-	21, // 12: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
-	21, // 13: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
-	16, // 14: skein.fleet.v1.Overrides.ended_rollout:type_name -> skein.fleet.v1.EndedRollout
-	15, // 15: skein.fleet.v1.Overrides.choice:type_name -> skein.fleet.v1.Choice
-	14, // 16: skein.fleet.v1.Overrides.verdict:type_name -> skein.fleet.v1.Verdict
-	2,  // 17: skein.fleet.v1.Verdict.result:type_name -> skein.fleet.v1.VerdictResult
-	21, // 18: skein.fleet.v1.Verdict.time:type_name -> google.protobuf.Timestamp
-	21, // 19: skein.fleet.v1.Choice.since:type_name -> google.protobuf.Timestamp
-	17, // 20: skein.fleet.v1.EndedRollout.rollout:type_name -> skein.fleet.v1.Rollout
-	18, // 21: skein.fleet.v1.Rollout.canary:type_name -> skein.fleet.v1.Canary
-	19, // 22: skein.fleet.v1.Canary.limits:type_name -> skein.fleet.v1.CanaryLimit
-	7,  // 23: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
-	9,  // 24: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
-	11, // 25: skein.fleet.v1.FleetService.CompareOptions:input_type -> skein.fleet.v1.CompareOptionsRequest
-	8,  // 26: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
-	10, // 27: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
-	12, // 28: skein.fleet.v1.FleetService.CompareOptions:output_type -> skein.fleet.v1.CompareOptionsResponse
-	26, // [26:29] is the sub-list for method output_type
-	23, // [23:26] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	21, // 10: skein.fleet.v1.CompareOptionsResponse.changes:type_name -> skein.fleet.v1.CompareOptionsResponse.ChangesEntry
+	17, // 11: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
+	20, // 12: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
+	22, // 13: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
+	22, // 14: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
+	16, // 15: skein.fleet.v1.Overrides.ended_rollout:type_name -> skein.fleet.v1.EndedRollout
+	15, // 16: skein.fleet.v1.Overrides.choice:type_name -> skein.fleet.v1.Choice
+	14, // 17: skein.fleet.v1.Overrides.verdict:type_name -> skein.fleet.v1.Verdict
+	2,  // 18: skein.fleet.v1.Verdict.result:type_name -> skein.fleet.v1.VerdictResult
+	22, // 19: skein.fleet.v1.Verdict.time:type_name -> google.protobuf.Timestamp
+	22, // 20: skein.fleet.v1.Choice.since:type_name -> google.protobuf.Timestamp
+	17, // 21: skein.fleet.v1.EndedRollout.rollout:type_name -> skein.fleet.v1.Rollout
+	18, // 22: skein.fleet.v1.Rollout.canary:type_name -> skein.fleet.v1.Canary
+	19, // 23: skein.fleet.v1.Canary.limits:type_name -> skein.fleet.v1.CanaryLimit
+	7,  // 24: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
+	9,  // 25: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
+	11, // 26: skein.fleet.v1.FleetService.CompareOptions:input_type -> skein.fleet.v1.CompareOptionsRequest
+	8,  // 27: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
+	10, // 28: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
+	12, // 29: skein.fleet.v1.FleetService.CompareOptions:output_type -> skein.fleet.v1.CompareOptionsResponse
+	27, // [27:30] is the sub-list for method output_type
+	24, // [24:27] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_fleet_proto_init() }
@@ -1976,7 +1992,7 @@ func file_skein_fleet_v1_fleet_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_fleet_v1_fleet_proto_rawDesc), len(file_skein_fleet_v1_fleet_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

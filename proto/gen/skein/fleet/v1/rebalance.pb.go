@@ -733,7 +733,12 @@ type RolloutState struct {
 	// CanResume is set after a pause, and after a canary that has passed.
 	CanResume bool `protobuf:"varint,10,opt,name=can_resume,json=canResume,proto3" json:"can_resume,omitempty"`
 	// CanAbort is set while an abort is possible.
-	CanAbort      bool `protobuf:"varint,11,opt,name=can_abort,json=canAbort,proto3" json:"can_abort,omitempty"`
+	CanAbort bool `protobuf:"varint,11,opt,name=can_abort,json=canAbort,proto3" json:"can_abort,omitempty"`
+	// Blocked is set while the clients should move, but cannot. The summary says why.
+	Blocked bool `protobuf:"varint,12,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// StandIn is a sentence that says why another group than the intended one gets the new
+	// connections; empty if that is not so.
+	StandIn       string `protobuf:"bytes,13,opt,name=stand_in,json=standIn,proto3" json:"stand_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -843,6 +848,20 @@ func (x *RolloutState) GetCanAbort() bool {
 		return x.CanAbort
 	}
 	return false
+}
+
+func (x *RolloutState) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
+func (x *RolloutState) GetStandIn() string {
+	if x != nil {
+		return x.StandIn
+	}
+	return ""
 }
 
 // Record describes one rebalance, completed or in progress.
@@ -1585,7 +1604,7 @@ const file_skein_fleet_v1_rebalance_proto_rawDesc = "" +
 	"\fCanaryStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06moving\x18\x02 \x01(\bR\x06moving\x12\x18\n" +
-	"\astopped\x18\x03 \x01(\tR\astopped\"\xb9\x02\n" +
+	"\astopped\x18\x03 \x01(\tR\astopped\"\xee\x02\n" +
 	"\fRolloutState\x122\n" +
 	"\x05stage\x18\x01 \x01(\x0e2\x1c.skein.fleet.v1.RolloutStageR\x05stage\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -1599,7 +1618,9 @@ const file_skein_fleet_v1_rebalance_proto_rawDesc = "" +
 	"\n" +
 	"can_resume\x18\n" +
 	" \x01(\bR\tcanResume\x12\x1b\n" +
-	"\tcan_abort\x18\v \x01(\bR\bcanAbort\"\xf9\x02\n" +
+	"\tcan_abort\x18\v \x01(\bR\bcanAbort\x12\x18\n" +
+	"\ablocked\x18\f \x01(\bR\ablocked\x12\x19\n" +
+	"\bstand_in\x18\r \x01(\tR\astandIn\"\xf9\x02\n" +
 	"\x06Record\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
 	"\atrigger\x18\x02 \x01(\x0e2\x17.skein.fleet.v1.TriggerR\atrigger\x12\x16\n" +
