@@ -23,7 +23,6 @@ updates:
     ignore:
       # go.mod has the reasons.
       - dependency-name: github.com/klauspost/compress
-      - dependency-name: go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc
 
   - package-ecosystem: npm
     directories: [/web, /site, /clients/node, /examples/*, /tests/phoenixjs, /tests/outbox, /.ci/pinned]

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	semconv "go.opentelemetry.io/otel/semconv/v1.45.0"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc"
@@ -63,7 +63,7 @@ func (o *opening) end(err error) {
 	o.ended.Do(func() {
 		s := status.Convert(err)
 		name := code.Code(s.Code()).String() //nolint:gosec // a small number
-		o.span.SetAttributes(semconv.RPCResponseStatusCode(name))
+		o.span.SetAttributes(semconv.RPCStatusCode(name))
 		if telemetry.IsServerFault(s.Code()) {
 			telemetry.Fail(o.span, name, s.Message())
 		}

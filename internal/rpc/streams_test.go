@@ -13,9 +13,9 @@ import (
 func TestOnlyAFaultOfTheServerGivesAStreamAnErrorType(t *testing.T) {
 	recorder, ctx := spantest.New(t)
 	for code, want := range map[codes.Code]string{
-		codes.OK:              "rpc.response.status_code=OK, !error.type",
-		codes.Unauthenticated: "rpc.response.status_code=UNAUTHENTICATED, !error.type",
-		codes.Unavailable:     "rpc.response.status_code=UNAVAILABLE, error.type=UNAVAILABLE",
+		codes.OK:              "rpc.status_code=OK, !error.type",
+		codes.Unauthenticated: "rpc.status_code=UNAUTHENTICATED, !error.type",
+		codes.Unavailable:     "rpc.status_code=UNAVAILABLE, error.type=UNAVAILABLE",
 	} {
 		_, span := recorder.Tracer.Begin(ctx, "", "Subscribe", trace.SpanKindServer)
 		(&opening{span: span}).end(status.Error(code, "why"))

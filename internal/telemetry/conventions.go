@@ -34,7 +34,7 @@ func (s conventionalSpan) Attributes() []attribute.KeyValue {
 		switch a.Key {
 		case ErrorType:
 			typed = true
-		case "rpc.response.status_code", "http.response.status_code":
+		case "rpc.status_code", "http.response.status_code":
 			kind = a.Value.String()
 		}
 

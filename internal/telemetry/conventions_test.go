@@ -15,7 +15,7 @@ func TestSpansOfLibrariesGetAnErrorTypeAndValidTexts(t *testing.T) {
 		status    codes.Code
 		attribute attribute.KeyValue
 	}{
-		"UNAVAILABLE UNAVAILABLE ": {codes.Error, attribute.String("rpc.response.status_code", "UNAVAILABLE")},
+		"UNAVAILABLE UNAVAILABLE ": {codes.Error, attribute.String("rpc.status_code", "UNAVAILABLE")},
 		"503 503 ":                 {codes.Error, attribute.Int("http.response.status_code", 503)},
 		"404 ":                     {codes.Unset, attribute.Int("http.response.status_code", 404)},
 		"push_denied ":             {codes.Error, attribute.String("error.type", "push_denied")},

@@ -30,7 +30,7 @@ func harmless(a attribute.KeyValue) bool {
 	case Namespace, MessageID, Since, Cursor, Owner, ErrorType,
 		APIKey, "db.system.name", "db.namespace", "db.collection.name", "db.operation.name",
 		"messaging.system", "messaging.operation.name", "messaging.operation.type", "exception.type",
-		"rpc.system.name", "rpc.method", "rpc.response.status_code",
+		"rpc.system.name", "rpc.method", "rpc.status_code",
 		"http.request.method", "http.route", "url.template", "url.scheme", "network.protocol.version":
 		return true
 	case "client.port", "network.peer.port":

@@ -14,8 +14,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	otelcodes "go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
-	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
-	"go.opentelemetry.io/otel/semconv/v1.43.0/rpcconv"
+	semconv "go.opentelemetry.io/otel/semconv/v1.45.0"
+	"go.opentelemetry.io/otel/semconv/v1.45.0/rpcconv"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc/codes"
@@ -49,9 +49,6 @@ type CallRecorder interface {
 // like them. kind is client or server. It records what otelgrpc does, but does not build and sort the attributes
 // again for each call. The caller passes the trace context on.
 func Calls(kind trace.SpanKind, from Providers) CallRecorder {
-	if wantsEarlierNames() {
-		return libraryCalls(kind, from)
-	}
 	return newCalls(kind, from)
 }
 
@@ -229,7 +226,7 @@ func (s series) status() string {
 
 func (s series) attributes() []attribute.KeyValue {
 	return []attribute.KeyValue{
-		semconv.RPCMethod(s.method), semconv.RPCSystemNameGRPC, semconv.RPCResponseStatusCode(s.status()),
+		semconv.RPCMethod(s.method), semconv.RPCSystemNameGRPC, semconv.RPCStatusCode(s.status()),
 	}
 }
 

@@ -66,13 +66,10 @@ func recordedCalls(t *testing.T, kind trace.SpanKind, instrument func(trace.Span
 
 // This test also fails when a new version of otelgrpc records something else.
 func TestCallsLookLikeUnaryCalls(t *testing.T) {
-	for _, names := range []string{"", "rpc/old", "http, rpc/dup"} {
-		t.Setenv("OTEL_SEMCONV_STABILITY_OPT_IN", names)
-		for _, kind := range []trace.SpanKind{trace.SpanKindClient, trace.SpanKindServer} {
-			got, want := recordedCalls(t, kind, Calls), recordedCalls(t, kind, libraryCalls)
-			if !slices.Equal(got, want) {
-				t.Errorf("%v with %q: got\n%s\nwant\n%s", kind, names, strings.Join(got, "\n"), strings.Join(want, "\n"))
-			}
+	for _, kind := range []trace.SpanKind{trace.SpanKindClient, trace.SpanKindServer} {
+		got, want := recordedCalls(t, kind, Calls), recordedCalls(t, kind, libraryCalls)
+		if !slices.Equal(got, want) {
+			t.Errorf("%v: got\n%s\nwant\n%s", kind, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	}
 }

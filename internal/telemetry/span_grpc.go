@@ -13,9 +13,6 @@ import (
 // GRPC is [Calls] for a real gRPC client or server. The trace context travels in the metadata of every call, but only
 // the methods that filter accepts get a span and a metric. It must accept a bounded set of names.
 func GRPC(kind trace.SpanKind, from Providers, filter func(method string) bool) stats.Handler {
-	if wantsEarlierNames() {
-		return libraryGRPC(kind, from, filter)
-	}
 	return &grpcCalls{calls: newCalls(kind, from), filter: filter}
 }
 

@@ -162,17 +162,14 @@ func recordedOverGRPC(t *testing.T, instrument instrumentation) (lines []string)
 }
 
 func TestRealCallsRecordWhatTheLibraryDoes(t *testing.T) {
-	for _, names := range []string{"", "rpc/old", "rpc/dup"} {
-		t.Setenv("OTEL_SEMCONV_STABILITY_OPT_IN", names)
-		got, want := recordedOverGRPC(t, GRPC), recordedOverGRPC(t, libraryGRPC)
-		if len(got) != len(want) || len(want) < 200 {
-			t.Fatalf("%q: got %d lines, want %d and at least 200", names, len(got), len(want))
-		}
+	got, want := recordedOverGRPC(t, GRPC), recordedOverGRPC(t, libraryGRPC)
+	if len(got) != len(want) || len(want) < 200 {
+		t.Fatalf("got %d lines, want %d and at least 200", len(got), len(want))
+	}
 
-		for i := range want {
-			if got[i] != want[i] {
-				t.Fatalf("%q: got\n%s\nwant\n%s", names, got[i], want[i])
-			}
+	for i := range want {
+		if got[i] != want[i] {
+			t.Fatalf("got\n%s\nwant\n%s", got[i], want[i])
 		}
 	}
 }

@@ -22,6 +22,9 @@ var removedNames = map[string][]string{
 	},
 }
 
+// renamedLabels has the new names of the labels that [TestFramesAndSeriesStay] finds in the last release.
+var renamedLabels = map[string]string{"rpc_response_status_code": "rpc_status_code"}
+
 // changedResponse reports whether two responses to a request of [httpRequests] differ on purpose.
 func changedResponse(request, before, now string) bool {
 	// A batch with an invalid message has the status 422, and a summary before the same results.

@@ -212,6 +212,13 @@ func TestFramesAndSeriesStay(t *testing.T) {
 	if len(want) < 50 || !slices.Contains(want, "rpc_server_call_duration_seconds_count rpc_method") {
 		t.Fatalf("too few series: %q", want)
 	}
+	for i, line := range want {
+		name, label, _ := strings.Cut(line, " ")
+		if renamed := renamedLabels[label]; renamed != "" {
+			want[i] = name + " " + renamed
+		}
+	}
+
 	var gone []string
 	defer func() { t.Logf("missing: %q", gone) }()
 	process.Eventually(t, process.Patience, "all series of the release are exported", func() bool {

@@ -274,8 +274,8 @@ func apiKeys(t *testing.T, j jaeger) {
 		}
 	}
 	j.await(t, path, routerCall+"Publish", named, "span.kind=server")
-	j.await(t, path, routerCall+"Subscribe", named, "rpc.response.status_code=OK")
-	j.await(t, path, routerCall+"Subscribe", "skein.api_key.name=", "rpc.response.status_code=UNAUTHENTICATED")
+	j.await(t, path, routerCall+"Subscribe", named, "rpc.status_code=OK")
+	j.await(t, path, routerCall+"Subscribe", "skein.api_key.name=", "rpc.status_code=UNAUTHENTICATED")
 	j.await(t, search("keys", "skein.api_key.name:shipping", "skein.topic:room:2"), "router publish")
 	if all := fmt.Sprint(j.spans(t, search("keys"))); strings.Contains(all, key) {
 		t.Errorf("the key itself is in %s", all)
@@ -323,7 +323,7 @@ func handlerAttributes(t *testing.T, j jaeger) {
 	}
 	j.await(t, path, "POST /join", at(down, "error.type=Unavailable", "http.request.resend_count=1")...)
 	j.await(t, search("handlers"), "POST /events", at(webAddress, "url.template=/events")...)
-	j.await(t, path, handlerCall+"Join", at(grpcAddress, "rpc.system.name=grpc", "rpc.response.status_code=OK")...)
+	j.await(t, path, handlerCall+"Join", at(grpcAddress, "rpc.system.name=grpc", "rpc.status_code=OK")...)
 	j.await(t, path, handlerCall+"Join", at(grpcAddress, "error.type=INTERNAL")...)
 	j.await(t, path, handlerCall+"Join", at(down, "error.type=UNAVAILABLE")...)
 	for _, topic := range []string{"webdown:1", "grpc:broken"} { // the last spans with the text of an error

@@ -6,8 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -69,7 +68,7 @@ func (Supabase) Join(ns *namespace.Namespace, name string, params protocol.Paylo
 	}
 
 	if r.Options.Key == "" {
-		r.Options.Key = uuid.NewString()
+		r.Options.Key = uuid.New().String()
 	}
 	r.Format.Supabase = true
 	if socket.Version == phx.V2 {

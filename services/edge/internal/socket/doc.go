@@ -1,5 +1,5 @@
 // Package socket serves the WebSockets of an edge. It upgrades HTTP requests with
-// gofiber/contrib/websocket, passes each complete message to a [transport.Handler] and
+// gofiber/contrib/v3/websocket, passes each complete message to a [transport.Handler] and
 // sends the frames that are queued with [Conn.Send].
 //
 // # Mounts

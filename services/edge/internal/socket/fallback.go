@@ -6,18 +6,18 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/gofiber/fiber/v2"
-	"github.com/gofiber/fiber/v2/middleware/adaptor"
+	"github.com/gofiber/fiber/v3"
+	"github.com/valyala/fasthttp/fasthttpadaptor"
 )
 
 // fallback returns the handler for all requests outside the WebSocket paths.
 func (s *Server) fallback() fiber.Handler {
 	if s.opts.Fallback == nil {
-		return func(c *fiber.Ctx) error { return c.SendStatus(http.StatusNotFound) }
+		return func(c fiber.Ctx) error { return c.SendStatus(http.StatusNotFound) }
 	}
 
-	serve := adaptor.HTTPHandler(withExchange(s.opts.Fallback))
-	return func(c *fiber.Ctx) error {
+	serve := fasthttpadaptor.NewFastHTTPHandler(withExchange(s.opts.Fallback))
+	return func(c fiber.Ctx) error {
 		g := acceptedConnOf(c)
 		if g.handshake.Load() {
 			s.served(g)   // the request may be a long-poll, which is not a handshake in progress
@@ -33,19 +33,19 @@ func (s *Server) fallback() fiber.Handler {
 				x.cookies = append(x.cookies, string(value))
 			}
 		}
-		if stream := c.Context().RequestBodyStream(); stream != nil {
+		if stream := c.RequestCtx().RequestBodyStream(); stream != nil {
 			x.length = int64(c.Request().Header.ContentLength())
 			x.body = &body{stream: stream, left: x.length}
 			c.Request().ResetBody() // otherwise the adaptor reads the whole body into memory
 		}
 
-		c.Context().SetUserValue(exchangeKey{}, x)
-		err := serve(c)
+		c.RequestCtx().SetUserValue(exchangeKey{}, x)
+		serve(c.RequestCtx())
 		if x.body != nil && x.body.abandoned() {
-			c.Context().SetConnectionClose()
+			c.RequestCtx().SetConnectionClose()
 			g.lingers = true
 		}
-		return err
+		return nil
 	}
 }
 

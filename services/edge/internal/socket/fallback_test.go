@@ -48,6 +48,21 @@ func TestAnnouncedBodyTakesNoMemory(t *testing.T) {
 	}
 }
 
+func TestUnreadableRequestReachesNoHandler(t *testing.T) {
+	s := start(t, socket.Options{Fallback: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the handler got %s %s", r.Method, r.URL)
+	})})
+	for header, want := range map[string]int{
+		"Content-Length: many":                  http.StatusBadRequest,
+		"Cookie: " + strings.Repeat("x", 33000): http.StatusRequestHeaderFieldsTooLarge,
+	} {
+		resp, _ := call(t, s, "POST /demo HTTP/1.1\r\nHost: a\r\n"+header+"\r\n\r\n")
+		if resp.StatusCode != want {
+			t.Errorf("%.20s: got %s, want %d", header, resp.Status, want)
+		}
+	}
+}
+
 // The part of a body that the handler does not read must not be parsed as the next
 // request.
 func TestUnreadBodyIsSkipped(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/gofiber/fiber/v2"
+	"github.com/gofiber/fiber/v3"
 
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -79,12 +79,12 @@ func (s *Server) record(why refused, remote net.Addr, detail string) {
 
 // recordRequest is record for a complete request. Unlike scanners, Phoenix clients name their
 // serializer, and streams their topics.
-func (s *Server) recordRequest(why refused, c *fiber.Ctx, detail string) {
-	s.recordFrom(c.Query("vsn") != "" || asksForEvents(c), why, c.Context().RemoteAddr(), detail)
+func (s *Server) recordRequest(why refused, c fiber.Ctx, detail string) {
+	s.recordFrom(c.Query("vsn") != "" || asksForEvents(c), why, c.RequestCtx().RemoteAddr(), detail)
 }
 
-func asksForEvents(c *fiber.Ctx) bool {
-	if c.Query("topic") != "" && strings.HasSuffix(c.Path(), "/sse") {
+func asksForEvents(c fiber.Ctx) bool {
+	if c.Query("topic") != "" && strings.HasSuffix(sentPath(c), "/sse") {
 		return true
 	}
 	return c.Get(fiber.HeaderAccept) == "text/event-stream" && c.Get("Sec-Fetch-Mode") != ""
@@ -109,14 +109,14 @@ func (s *Server) recordFrom(client bool, why refused, remote net.Addr, detail st
 
 // recordStray records a request for a socket, or a publish, that the fallback handler has answered. Other
 // requests are no clients, whatever their status.
-func (s *Server) recordStray(c *fiber.Ctx) {
-	path := strings.TrimSuffix(c.Path(), "/")
+func (s *Server) recordStray(c fiber.Ctx) {
+	path := strings.TrimSuffix(sentPath(c), "/")
 	transport := strings.HasSuffix(path, suffix) || strings.HasSuffix(path, "/longpoll") || asksForEvents(c)
 	status := c.Response().StatusCode()
 	noRoute := status == http.StatusNotFound || status == http.StatusMethodNotAllowed
 
 	switch {
-	case c.Context().Hijacked(), status == http.StatusServiceUnavailable:
+	case c.RequestCtx().Hijacked(), status == http.StatusServiceUnavailable:
 		// The fallback handler serves it, as for the dashboard of skein dev.
 		return
 	case c.Method() == http.MethodPost && strings.Contains(path, "/v1/publish"):
@@ -130,7 +130,7 @@ func (s *Server) recordStray(c *fiber.Ctx) {
 	}
 
 	var served []string
-	got := c.Path()
+	got := sentPath(c)
 	for _, m := range s.mounts {
 		served = append(served, m.Path+suffix)
 		got = withoutParams(got, m.Path)

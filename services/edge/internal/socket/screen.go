@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/gofiber/fiber/v2"
+	"github.com/gofiber/fiber/v3"
 	"github.com/valyala/fasthttp"
 
 	"github.com/skein-mesh/skein/internal/wait"
@@ -29,6 +29,7 @@ type upgrade struct {
 	mount   *mount
 	open    func(transport.Conn) transport.Handler
 	deflate string       // the response to the offer of compression; empty without compression
+	accept  string       // the response to a key that package websocket would reject; otherwise empty
 	stream  *sse.Request // nil for a WebSocket
 
 	farewell wsframe.Frame // the only frame for a refused client; zero for an admitted one
@@ -68,7 +69,7 @@ func refuse(status int, why refused) *refusal {
 // screen returns the handler that checks upgrades and rejects invalid ones with the
 // same responses as Phoenix. Package websocket would respond with 426 to all of them.
 func (s *Server) screen(m *mount) fiber.Handler {
-	return func(c *fiber.Ctx) error {
+	return func(c fiber.Ctx) error {
 		up, protocol, no := s.checkUpgrade(c, m)
 		if no != nil {
 			s.recordRequest(no.why, c, no.detail)
@@ -85,7 +86,7 @@ func (s *Server) screen(m *mount) fiber.Handler {
 	}
 }
 
-func (r *refusal) respond(c *fiber.Ctx) error {
+func (r *refusal) respond(c fiber.Ctx) error {
 	if r.RetryAfter == 0 {
 		return c.Status(r.Status).SendString(r.Body)
 	}
@@ -115,7 +116,7 @@ func (s *Server) delay(after time.Duration) {
 
 // checkUpgrade returns the upgrade of a request and the selected subprotocol, or a
 // refusal. A refusal of [Mount.Admit] comes with both.
-func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusal) {
+func (s *Server) checkUpgrade(c fiber.Ctx, m *mount) (*upgrade, string, *refusal) {
 	if c.Method() != http.MethodGet {
 		return nil, "", &refusal{
 			backoff.Refusal{Status: http.StatusBadRequest}, refusedMalformed, "the method is " + c.Method(),
@@ -158,7 +159,7 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 }
 
 // checkCapacity returns a refusal if the server takes no new clients.
-func (s *Server) checkCapacity(c *fiber.Ctx) *refusal {
+func (s *Server) checkCapacity(c fiber.Ctx) *refusal {
 	switch {
 	case s.leaving():
 		return &refusal{
@@ -173,7 +174,7 @@ func (s *Server) checkCapacity(c *fiber.Ctx) *refusal {
 
 // admit checks the address and calls Admit of the mount. Without a refusal, the connection has
 // its upgrade afterwards.
-func (s *Server) admit(c *fiber.Ctx, up *upgrade) *refusal {
+func (s *Server) admit(c fiber.Ctx, up *upgrade) *refusal {
 	if !s.opts.Addresses.below(up.request.Remote.Addr()) {
 		return &refusal{
 			backoff.Refusal{Status: http.StatusTooManyRequests, Body: "too many sockets from this address"},
@@ -198,8 +199,8 @@ func (s *Server) admit(c *fiber.Ctx, up *upgrade) *refusal {
 
 // acceptedConnOf returns the connection of a request. All connections have this type,
 // because [Server.receive] creates them.
-func acceptedConnOf(c *fiber.Ctx) *acceptedConn {
-	g, _ := c.Context().Conn().(*acceptedConn)
+func acceptedConnOf(c fiber.Ctx) *acceptedConn {
+	g, _ := c.RequestCtx().Conn().(*acceptedConn)
 	return g
 }
 
@@ -207,7 +208,7 @@ var errPath = errors.New("the path is malformed")
 
 // request copies the data that is needed after the HTTP request. The token from the
 // subprotocols is added later.
-func (s *Server) request(c *fiber.Ctx) (*transport.Request, error) {
+func (s *Server) request(c fiber.Ctx) (*transport.Request, error) {
 	head := &c.Request().Header
 	u, err := url.ParseRequestURI(string(head.RequestURI()))
 	if err != nil {
@@ -240,7 +241,7 @@ func (s *Server) request(c *fiber.Ctx) (*transport.Request, error) {
 		Transport:  transport.WebSocket,
 		URL:        u,
 		Params:     params,
-		Remote:     addrPort(c.Context().RemoteAddr()),
+		Remote:     addrPort(c.RequestCtx().RemoteAddr()),
 		Origin:     header.Get("Origin"),
 		HasOrigin:  hasOrigin,
 		Header:     header,
@@ -273,9 +274,12 @@ func headers(head *fasthttp.RequestHeader) http.Header {
 
 // normalise removes everything from the request that package websocket does not need.
 // Otherwise the package copies every header and parameter into maps, and reads only one line of each header.
-func (u *upgrade) normalise(c *fiber.Ctx, protocol string) {
+func (u *upgrade) normalise(c fiber.Ctx, protocol string) {
 	h := &c.Request().Header
 	key := strings.Clone(c.Get(fiber.HeaderSecWebSocketKey))
+	if !isRegularKey(key) {
+		key, u.accept = anyRegularKey, acceptKey(key)
+	}
 	h.Reset()
 	c.Request().URI().SetQueryString("")
 
@@ -289,7 +293,7 @@ func (u *upgrade) normalise(c *fiber.Ctx, protocol string) {
 }
 
 // upgradeProblem returns why a request is not a WebSocket handshake, or "".
-func upgradeProblem(c *fiber.Ctx) string {
+func upgradeProblem(c fiber.Ctx) string {
 	for _, must := range []struct{ header, token string }{
 		{"connection", "upgrade"},
 		{"upgrade", "websocket"},
@@ -314,14 +318,14 @@ func upgradeProblem(c *fiber.Ctx) string {
 }
 
 // lines returns the values of a header, one for each line.
-func lines(c *fiber.Ctx, header string) (all []string) {
+func lines(c fiber.Ctx, header string) (all []string) {
 	for _, line := range c.Request().Header.PeekAll(header) {
 		all = append(all, string(line))
 	}
 	return all
 }
 
-func quoted(c *fiber.Ctx, header string) string {
+func quoted(c fiber.Ctx, header string) string {
 	all := lines(c, header)
 	for i, line := range all {
 		all[i] = fmt.Sprintf("%q", line)

@@ -117,6 +117,11 @@ func TestHandshake(t *testing.T) {
 		{"query that is not UTF-8", request(ok + "&a=%ff"), 400, "the query is not percent-encoded UTF-8"},
 		{"without /websocket", request("GET /socket?vsn=2.0.0"), 404, "Not Found"},
 		{"another case", request("GET /Socket/websocket?vsn=2.0.0"), 404, "Not Found"},
+		{"escaped letter", request("GET /%73ocket/websocket?vsn=2.0.0"), 404, "Not Found"},
+		{"dot segments", request("GET /x/../socket/websocket?vsn=2.0.0"), 404, "Not Found"},
+		{"dot segments at a path param", request("GET /ws/1/../2/websocket?vsn=2.0.0"), 404, "Not Found"},
+		{"dot segments before a stream", request("GET /./socket/sse?topic=a"), 404, "Not Found"},
+		{"escaped path param", request("GET /ws/%61%2fb/websocket/?vsn=2.0.0"), 101, ""},
 		{"path param", request("GET /ws/42/websocket?vsn=2.0.0"), 101, ""},
 		{"path param that is malformed", request("GET /ws/%zz/websocket?vsn=2.0.0"), 400, "the path is malformed"},
 		{"path param that is not UTF-8", request("GET /ws/%ff/websocket?vsn=2.0.0"), 400, "the path is malformed"},
@@ -160,6 +165,22 @@ func TestHandshake(t *testing.T) {
 			})
 		}
 	})
+}
+
+func TestEveryKeyGetsItsAccept(t *testing.T) {
+	s := start(t, socket.Options{})
+	for key, want := range map[string]string{
+		"dGhlIHNhbXBsZSBub25jZQ==": "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=", // from RFC 6455
+		"SGVsbG8sIHdvcmxkIQ==":     "qGEgH3En71di5rrssAZTmtRTyFk=",
+		"AAAAAAAAAAAAAAAAAAAAAAAA": "+1XVGPukJlMRXVi0YzK5bWQz38s=",
+		"probe":                    "L50a4DvzH9docEpLO1FbcYQyrsk=",
+	} {
+		resp, _ := call(t, s, request("GET /socket/websocket", "Sec-WebSocket-Key: "+key))
+		got := resp.Header.Values("Sec-WebSocket-Accept")
+		if resp.StatusCode != http.StatusSwitchingProtocols || len(got) != 1 || got[0] != want {
+			t.Errorf("%s: got %s with %q, want 101 with %q", key, resp.Status, got, want)
+		}
+	}
 }
 
 func TestAnotherVersionLearnsTheSupportedOne(t *testing.T) {

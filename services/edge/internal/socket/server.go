@@ -168,7 +168,7 @@ func (s *Server) Run(ctx context.Context) error {
 	runCtx, end := context.WithCancel(ctx)
 	defer end()
 	s.runCtx = runCtx
-	s.http = s.routes()
+	s.http = s.httpServer()
 	accepting := make(chan error, 1)
 	listener := s.listen()
 	go func() { accepting <- s.accept(ctx, listener) }()

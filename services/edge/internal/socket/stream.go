@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/gofiber/fiber/v2"
+	"github.com/gofiber/fiber/v3"
 
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -24,14 +24,14 @@ func (m *mount) heartbeat() time.Duration { return min(15*time.Second, m.config(
 // serveStream returns the handler of requests for server-sent events. The HTTP server writes no
 // response: an engine takes the connection over, and its first frame has the status.
 func (s *Server) serveStream(m *mount) fiber.Handler {
-	return func(c *fiber.Ctx) error {
+	return func(c fiber.Ctx) error {
 		head := &c.Request().Header
 		g, request := acceptedConnOf(c), sse.NewRequest(headers(head), head.IsHTTP11())
 		no := s.checkStream(c, m, request)
 
-		c.Context().HijackSetNoResponse(true)
+		c.RequestCtx().HijackSetNoResponse(true)
 		if no == nil {
-			c.Context().Hijack(func(net.Conn) {
+			c.RequestCtx().Hijack(func(net.Conn) {
 				g.upgraded = true
 				g.finish()
 			})
@@ -43,7 +43,7 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 			s.delay(no.After)
 		}
 		g.lingers = head.ContentLength() > 0
-		c.Context().Hijack(func(conn net.Conn) {
+		c.RequestCtx().Hijack(func(conn net.Conn) {
 			if err := conn.SetWriteDeadline(time.Now().Add(s.opts.Limits.CloseWait)); err == nil {
 				_, _ = conn.Write(request.Refuse(no.Refusal)) // the client may have disconnected
 			}
@@ -53,7 +53,7 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 }
 
 // checkStream is [Server.checkUpgrade] for a stream.
-func (s *Server) checkStream(c *fiber.Ctx, m *mount, request *sse.Request) *refusal {
+func (s *Server) checkStream(c fiber.Ctx, m *mount, request *sse.Request) *refusal {
 	invalid := func(no backoff.Refusal) *refusal { return &refusal{no, refusedStream, no.Body} }
 	if !m.config().SSE {
 		return invalid(backoff.Refusal{

@@ -1,63 +1,91 @@
 package socket
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"runtime/debug"
+	"strings"
 	"time"
 
-	"github.com/gofiber/contrib/websocket"
-	"github.com/gofiber/fiber/v2"
+	"github.com/gofiber/contrib/v3/websocket"
+	"github.com/gofiber/fiber/v3"
 	"github.com/valyala/fasthttp"
 )
 
 // writeTimeout is the timeout for responses to plain HTTP requests.
 const writeTimeout = 60 * time.Second
 
-// routes builds the HTTP server: WebSockets and streams at the mounts, and the fallback handler for
-// all other paths.
-func (s *Server) routes() *fasthttp.Server {
-	app := fiber.New(fiber.Config{
-		DisableStartupMessage: true,
+// httpServer builds the HTTP server. It is not the one of the app, on which package websocket sets KeepHijackedConns:
+// a server then does not get its buffers back after an upgrade, and allocates new ones for each handshake.
+func (s *Server) httpServer() *fasthttp.Server {
+	app := s.routes()
+	server := &fasthttp.Server{
+		Handler:      app.Handler(),
+		ErrorHandler: app.Server().ErrorHandler,
+		Logger:       app.Server().Logger, // it discards the messages, which quote requests
+		ConnState:    s.idle,
+
 		ReduceMemoryUsage:     true,
-		CaseSensitive:         true,
 		ReadBufferSize:        s.opts.Limits.HeadBytes,
 		ReadTimeout:           s.opts.Limits.Handshake,
 		IdleTimeout:           s.opts.Limits.KeepAlive,
 		WriteTimeout:          writeTimeout,
-		DisableDefaultDate:    true, // it starts a goroutine that never ends
-		ErrorHandler:          s.respondWithError,
+		NoDefaultServerHeader: true,
+		NoDefaultDate:         true, // it starts a goroutine that never ends
 
 		// Otherwise the server allocates the announced Content-Length before the client
 		// has sent the body.
 		StreamRequestBody:            true,
 		DisablePreParseMultipartForm: true,
-	})
-
-	upgrade := s.upgrader()
-	app.Use(s.handleRequest)
-	for _, m := range s.mounts {
-		app.All(m.Path+suffix, s.screen(m), upgrade)
-		app.All(m.Path+streamSuffix, s.serveStream(m))
 	}
-	fallback := s.fallback()
-	app.Use(func(c *fiber.Ctx) error {
-		defer s.recordStray(c)
-		return fallback(c)
-	})
-	app.Handler() // builds the routes
 
-	server := app.Server()
-	// The server gets its buffers back after an upgrade. Otherwise each handshake
-	// would allocate new ones, because a streamed body keeps its reader.
-	server.KeepHijackedConns = false
-	server.ConnState = s.idle
+	*app.Server() = fasthttp.Server{} // package websocket keeps it forever, so it must not refer to s
 	return server
 }
 
+// routes serves WebSockets and streams at the mounts, and passes all other paths to the fallback handler. It has no
+// middleware, because Fiber would also run that for requests that it cannot parse.
+func (s *Server) routes() *fiber.App {
+	app := fiber.New(fiber.Config{CaseSensitive: true, DisableFlashMessages: true, ErrorHandler: s.respondWithError})
+
+	fallback := s.fallback()
+	stray := func(c fiber.Ctx) error {
+		defer s.recordStray(c)
+		return fallback(c)
+	}
+
+	exact, upgrade := requireSpelling(stray), s.upgrader()
+	for _, m := range s.mounts {
+		app.All(m.Path+suffix, s.handleRequest, exact, s.screen(m), upgrade)
+		app.All(m.Path+streamSuffix, s.handleRequest, exact, s.serveStream(m))
+	}
+	app.All("/*", s.handleRequest, stray)
+	return app
+}
+
+// requireSpelling passes a request to otherwise if it matches its route only after Fiber has normalized the path. A
+// proxy that denies /admin may let /%61dmin and /x/../admin through.
+func requireSpelling(otherwise fiber.Handler) fiber.Handler {
+	return func(c fiber.Ctx) error {
+		if string(c.Request().URI().PathOriginal()) == c.Path() {
+			return c.Next()
+		}
+
+		route := c.Route().Path
+		if withoutParams(strings.TrimRight(sentPath(c), "/"), route) != route {
+			return otherwise(c)
+		}
+		return c.Next()
+	}
+}
+
+// sentPath returns the path of a request as the client has written it.
+func sentPath(c fiber.Ctx) string { return string(c.Request().URI().PathOriginal()) }
+
 // handleRequest handles one request. If the handler panics, the client gets status 500.
-func (s *Server) handleRequest(c *fiber.Ctx) (err error) {
+func (s *Server) handleRequest(c fiber.Ctx) (err error) {
 	g := acceptedConnOf(c)
 	if g == nil {
 		return fiber.ErrInternalServerError
@@ -71,7 +99,7 @@ func (s *Server) handleRequest(c *fiber.Ctx) (err error) {
 			err = fiber.ErrInternalServerError
 		}
 		if s.leaving() || g.surplus {
-			c.Context().SetConnectionClose()
+			c.RequestCtx().SetConnectionClose()
 		}
 	}()
 	return c.Next()
@@ -95,19 +123,26 @@ func (s *Server) idle(conn net.Conn, state fasthttp.ConnState) {
 // upgrader returns the handler that responds to a checked upgrade. It replaces the function with which
 // package websocket would take the connection over, because the engines do not read and write with it.
 func (s *Server) upgrader() fiber.Handler {
-	respond := websocket.New(nil, websocket.Config{
+	respond := websocket.New(func(*websocket.Conn) {}, websocket.Config{
 		Origins: []string{"*"}, // already checked by [Server.screen], which also negotiates compression
+
+		// The package allocates both buffers for each handshake, and uses them only for its response.
+		ReadBufferSize:  1,
+		WriteBufferSize: 128,
 	})
-	return func(c *fiber.Ctx) error {
+	return func(c fiber.Ctx) error {
 		if err := respond(c); err != nil {
 			return err
 		}
 
 		g := acceptedConnOf(c)
+		if g.upgrade.accept != "" {
+			c.Set(fiber.HeaderSecWebSocketAccept, g.upgrade.accept)
+		}
 		if g.upgrade.deflate != "" { // package websocket refuses to respond if this is set earlier
 			c.Set(fiber.HeaderSecWebSocketExtensions, g.upgrade.deflate)
 		}
-		c.Context().Hijack(func(conn net.Conn) { // in a new goroutine, after the response was sent
+		c.RequestCtx().Hijack(func(conn net.Conn) { // in a new goroutine, after the response was sent
 			if g.upgrade.farewell.Len() > 0 {
 				s.dismiss(g)
 				return
@@ -158,9 +193,9 @@ func drainEarly(conn net.Conn) []byte {
 
 // respondWithError sends only the status, because error texts may contain data from the
 // client.
-func (s *Server) respondWithError(c *fiber.Ctx, err error) error {
+func (s *Server) respondWithError(c fiber.Ctx, err error) error {
 	status := http.StatusInternalServerError
-	if e, ok := err.(*fiber.Error); ok { //nolint:errorlint // fiber returns it unwrapped
+	if e, ok := errors.AsType[*fiber.Error](err); ok {
 		status = e.Code
 	}
 	if status == http.StatusRequestHeaderFieldsTooLarge {

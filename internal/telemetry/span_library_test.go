@@ -3,8 +3,6 @@ package telemetry
 import (
 	"context"
 	"net"
-	"os"
-	"strings"
 	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
@@ -12,11 +10,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/stats"
 )
-
-// wantsEarlierNames reports whether the operator has asked for conventions that only otelgrpc has.
-func wantsEarlierNames() bool {
-	return strings.Contains(os.Getenv("OTEL_SEMCONV_STABILITY_OPT_IN"), "rpc/")
-}
 
 // libraryGRPC is [GRPC] with otelgrpc.
 func libraryGRPC(kind trace.SpanKind, from Providers, filter func(method string) bool) stats.Handler {
