@@ -18,7 +18,7 @@ jobs:
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - id: list
@@ -46,7 +46,7 @@ jobs:
       volumes:
         - temporary:/tmp # for the engine's data, because an overlay file system cannot lie on another one
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the checks of compatibility build the last release
           persist-credentials: false

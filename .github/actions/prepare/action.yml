@@ -15,14 +15,14 @@ runs:
           git config --global --add safe.directory "$folder"
         done
         apt-get update && apt-get install -y --no-install-recommends bzip2
-    - uses: actions/setup-node@v5
+    - uses: actions/setup-node@v7
       with:
         node-version: 26
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     - if: inputs.save-cache != 'true'
-      uses: actions/cache/restore@v5
+      uses: actions/cache/restore@v6
       with: # the same as below, because the paths are part of a cache's identity
         path: |
           ~/.cache/skein-build
@@ -31,7 +31,7 @@ runs:
         key: gate-${{ hashFiles('go.sum', '.ci/lib.sh', '.ci/tool', '.ci/pinned/**/*.sum') }}
         restore-keys: gate-
     - if: inputs.save-cache == 'true'
-      uses: actions/cache@v5
+      uses: actions/cache@v6
       with:
         path: |
           ~/.cache/skein-build
