@@ -5,7 +5,8 @@ export const usualTimeLimit = 10_000; // milliseconds
 /**
  * isPromise reports whether the application wants the client to wait. The result of reload does not count, or a
  * listener such as () => query.reload() would hold all later messages of its channel.
- * @type {(value: unknown) => value is PromiseLike<unknown>}
+ * @param {unknown} value
+ * @returns {value is PromiseLike<unknown>}
  */
 export const isPromise = (value) => typeof Object(value).then === "function" && !Object(value).isSkeinReload;
 
