@@ -46,7 +46,10 @@ function plainClient(url, options) {
   return new Client("ChannelClient", options, () => new WebSocketWire("ChannelClient", String(url), options));
 }
 
-/** @type {(url: unknown) => url is import("../phoenix.js").Socket} */
+/**
+ * @param {unknown} url
+ * @returns {url is import("../phoenix.js").Socket}
+ */
 export const isSocket = (url) => typeof Object(url).channel === "function";
 
 /** Client is a connection with its topics. */
