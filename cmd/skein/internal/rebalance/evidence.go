@@ -29,6 +29,7 @@ type evidence struct {
 
 	differing              []string // the options in which the groups differ, as far as they are known
 	mostOpen, mostChannels float64  // that the target has had at once
+	testers, testChannels  float64  // that it had before it accepted a client
 	dips                   dips
 
 	moved, returned float64   // returned is the part of moved that accepted connections can explain
@@ -70,6 +71,9 @@ func (v *evidence) note(s snapshot) {
 	v.noteProcesses(s)
 
 	source, target := v.count(v.from), v.count(v.to)
+	if target.fresh.accepted == 0 { // the first reports can still have the clients of a skein verify that has just ended
+		v.testers, v.testChannels, v.mostOpen, v.mostChannels = target.open, target.channels, 0, 0
+	}
 	v.mostOpen, v.mostChannels = max(v.mostOpen, target.open), max(v.mostChannels, target.channels)
 
 	moved := source.fresh.moved

@@ -90,8 +90,8 @@ func (c *counters) sum(kinds ...string) (n float64) {
 
 // tally has the counts of one group.
 type tally struct {
-	held, heldChannels float64 // at the start of the command
-	open, channels     float64 // now
+	held           float64 // at the start of the command
+	open, channels float64 // now
 
 	fresh    counters // since the start of the command
 	lifetime counters // since the edges started
@@ -102,7 +102,6 @@ type tally struct {
 
 func (t *tally) add(p *process) {
 	t.held += float64(p.first.GetConnections())
-	t.heldChannels += float64(p.first.GetChannels())
 	if p.missed.IsZero() {
 		t.open += float64(p.last.GetConnections())
 		t.channels += float64(p.last.GetChannels())

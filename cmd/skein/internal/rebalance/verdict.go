@@ -73,7 +73,7 @@ func (v *evidence) verdict(canary bool) verdict {
 		keeps := newCheck(toKeep, v.dips.clients, v.dips.lost, 0)
 		keeps.lenient = true
 		result.Checks = append(result.Checks, keeps)
-		result.Channels = whole(v.mostChannels - j.target.heldChannels)
+		result.Channels = whole(v.mostChannels - v.testChannels)
 	}
 
 	// A plain rollout succeeds in doubt, so a single visitor of an idle fleet does not fail it.
@@ -97,7 +97,7 @@ func (j judgement) connections() float64 {
 // atOnce returns the most clients that the new group has had at the same time.
 func (j judgement) atOnce() float64 {
 	if j.canary {
-		return max(j.mostOpen-j.target.held, 0)
+		return max(j.mostOpen-j.testers, 0)
 	}
 	return j.mostOpen
 }
@@ -133,6 +133,9 @@ func (j judgement) stays() check {
 
 	lost := j.excess(kinds...)
 	usual := j.target.fresh.sum(kinds...) - lost
+	if j.canary { // testers often just drop their connections
+		lost -= min(j.excess(ofLosses), j.target.held)
+	}
 	return newCheck(toStay, j.connections()-usual, lost, 0)
 }
 

@@ -99,6 +99,23 @@ func TestVerdictOfACanary(t *testing.T) {
 	}
 }
 
+func TestClientsOfAnEarlierVerifyDoNotFailACanary(t *testing.T) {
+	activity := rejectedJoins("join_refused", 4, 1)
+	activity.Closed = counts("gone", 20)
+	look := func(second int64, green *fleetv1.Edge) snapshot {
+		green.Id, green.Group, green.UptimeMs = "g1", "green", 60_000
+		return snapshot{at: time.Unix(second, 0), edges: []*fleetv1.Edge{green}}
+	}
+
+	stored := &fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
+	v := newEvidence(stored, look(0, &fleetv1.Edge{Opened: 20, Connections: 20, Channels: 400}))
+	v.note(look(1, &fleetv1.Edge{Opened: 20, Activity: &fleetv1.Activity{Closed: activity.GetClosed()}}))
+	v.note(look(9, &fleetv1.Edge{Opened: 40, Connections: 20, Channels: 39, Activity: activity}))
+	if got := v.verdict(true); got.failed() || !got.hasArrivals() || got.Channels != 39 {
+		t.Errorf("got %+v, want a pass with 39 channels", got)
+	}
+}
+
 func TestOneRuleJudgesWhatFollowsTheJoin(t *testing.T) {
 	closes := func(reason string, n uint64) *fleetv1.Activity { return &fleetv1.Activity{Closed: counts(reason, n)} }
 	full := &fleetv1.Activity{RefusedConnections: counts("full", 900)}
