@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -180,6 +181,21 @@ func TestConversionMovesEachSetting(t *testing.T) {
 		{"a computed value", ".env", "SKEIN_MAX_JOINS=${N}", "overrides.yaml", "${SKEIN_MAX_JOINS:?}"},
 		{"a handler secret", "secrets/fleet.yaml", "handler-secret: [a, b]", "secrets/handler/handler.secrets", "a\nb\n"},
 		{"a store", "secrets/fleet.yaml", "history_store: redis://:a$b@c", "secrets/fleet.env", `STORE="redis://:a$$b@c"`},
+		{"a query", ".env", "SKEIN_CONNECT_HANDLER=https://a/b?code=c", "overrides.yaml", "${SKEIN_CONNECT_HANDLER:?}"},
+		{"a query in a file", "secrets/fleet.yaml", "token_jwks: https://a?b", "secrets/fleet.env", "https://a?b"},
+		{"a key of Supabase", ".env", "SKEIN_SUPABASE_KEYS=a", "overrides.yaml", "${SKEIN_SUPABASE_KEYS:?}"},
+		{"a limit of files", ".env", "SKEIN_NOFILE=4096", "overrides.yaml", "balancer:\n    ulimits:\n      nofile: 4096"},
+		{"a limit of clients", ".env", "SKEIN_MAX_CLIENTS=400000", "overrides.yaml", "nofile: 1048576"},
+		{"copied secrets", "app.yaml", "  presence: {secrets: [fleet], cpus: 3}", "overrides.yaml", "presence: {cpus: 3}"},
+		{
+			"the path of a key", "app.yaml",
+			"  presence: {environment: [A=/run/secrets/token_key /run/secrets/token_key2]}",
+			"overrides.yaml", "A: secrets/tokens/token.keys /run/secrets/token_key2",
+		},
+		{
+			"the usual secrets", "app.yaml", "secrets: {token_key: {file: '${SKEIN_TOKEN_KEY:?run Compose here}'}}",
+			"compose.yaml", "./secrets/tokens/token.keys",
+		},
 		{"one service", "app.yaml", "  presence: {environment: [SKEIN_CLUSTER=a]}", "overrides.yaml", "CLUSTER: a"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -205,10 +221,97 @@ func TestInterruptedConversionCanBeRepeated(t *testing.T) {
 	mustRun(t, "init", "--update")
 	want := filesHere(t)
 
-	saveFiles(t, map[string]string{"app.yaml": releasedFolder()["app.yaml"], "compose.yaml": ""})
+	saveFiles(t, map[string]string{"app.yaml": releasedFolder()["app.yaml"]})
+	if err := os.Remove("compose.yaml"); err != nil {
+		t.Fatal(err)
+	}
 	mustRun(t, "init", "--update")
 	if !maps.Equal(filesHere(t), want) {
 		t.Error("the second conversion has another result")
+	}
+}
+
+func TestConversionAfterARollbackOverwritesNothing(t *testing.T) {
+	for _, changed := range []string{".env", "config/skein.yaml", "secrets/tokens/token.keys"} {
+		t.Run(changed, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			saveFiles(t, releasedFolder())
+			mustRun(t, "init", "--update")
+			saveFiles(t, releasedFolder())
+			saveFiles(t, map[string]string{changed: filesHere(t)[changed] + "# edited\n"})
+
+			want := filesHere(t)
+			if got := skein(t, nil, "", "init", "--update"); !strings.Contains(got.stderr, changed+" has changed") {
+				t.Errorf("got %+v, want an error that names the file", got)
+			}
+			if !maps.Equal(filesHere(t), want) {
+				t.Error("the conversion has changed a file")
+			}
+		})
+	}
+}
+
+func TestConversionNamesTheCopyOfTheHandlerSecret(t *testing.T) {
+	t.Chdir(t.TempDir())
+	files := releasedFolder()
+	files[".env"] += "SKEIN_HANDLER_SECRET=a"
+	files["app.yaml"] += "  web: {environment: [SKEIN_HANDLER_SECRET=$SKEIN_HANDLER_SECRET]}"
+	saveFiles(t, files)
+
+	const want = "your services still get SKEIN_HANDLER_SECRET"
+	if got := mustRun(t, "init", "--update"); !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q in it", got, want)
+	}
+}
+
+func TestUpdateNamesEachPinnedTag(t *testing.T) {
+	t.Chdir(t.TempDir())
+	mustRun(t, "init", ".")
+	saveFiles(t, map[string]string{"config/fleet.env": "SKEIN_EDGE_TAG=v2\n#SKEIN_TAG=a", ".env": "SKEIN_ROUTER_TAG=fix"})
+
+	got := regexp.MustCompile(`SKEIN_\S+ in \S+`).FindAllString(mustRun(t, "init", "--update"), -1)
+	if want := "SKEIN_ROUTER_TAG=fix in .env, SKEIN_EDGE_TAG=v2 in config/fleet.env"; strings.Join(got, ", ") != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// lastStepsOfReplace updates a fleet whose balancer has the state $1, and whose worker mounts an old key file.
+// Each container has the name of its service, and only the services that "up" updates take part.
+const lastStepsOfReplace = `balancer=$1 sourced=true COMPOSE=docker
+shift
+docker() {
+  case $* in
+    "ps -q router" | *service=router*) echo router ;;
+    *"config --services" | ps*Label* | *"False --all --quiet") printf '%s\n' router balancer worker ;;
+    ps*service=balancer*) echo balancer ;;
+    *RestartCount*balancer) echo "$balancer" ;;
+    *Mounts*worker) echo /srv/fleet/secrets/backend.key ;;
+    *compose.service*worker) echo worker ;;
+    inspect*compose.service*balancer) echo balancer ;;
+  esac
+}
+. skein/replace
+roll() { :; }
+sleep() { :; }
+update_all`
+
+func TestReplaceChecksTheBalancerAndKeepsMountedKeys(t *testing.T) {
+	t.Chdir(t.TempDir())
+	saveFiles(t, releasedFolder())
+	mustRun(t, "init", "--update")
+	replace := func(state string) (string, error) {
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", lastStepsOfReplace, "skein/replace", state).CombinedOutput()
+		return string(out), err
+	}
+
+	if out, err := replace("4 restarting starting"); err == nil || !strings.Contains(out, "balancer has exited") {
+		t.Errorf("got %v and %q, want a failure of the balancer", err, out)
+	}
+	if out, err := replace("4 running healthy"); err != nil || !strings.Contains(out, "run: replace worker") {
+		t.Errorf("got %v and %q, want success, and a step for the worker", err, out)
+	}
+	if files := filesHere(t); files["secrets/backend.key"] == "" || files["secrets/0.15.0/token.key"] == "" {
+		t.Error("want the mounted key in its place, and the other one in the backup")
 	}
 }
 
@@ -218,6 +321,16 @@ func TestInitThatFailsChangesNothing(t *testing.T) {
 		files[name] = text
 		return files
 	}
+	appended := func(name, text string) map[string]string { return released(name, releasedFolder()[name]+text) }
+	further := func(text string) map[string]string {
+		files := appended(".env", "COMPOSE_FILE=/srv/fleet/app.yaml:/srv/fleet/own.yaml")
+		files["own.yaml"] = text
+		return files
+	}
+	service := func(text string) map[string]string { return appended("app.yaml", "  "+text) }
+	rolledBack := released("compose.yaml", "mine")
+	rolledBack["secrets/0.15.0/token.key"] = "old"
+
 	for _, c := range []struct {
 		files     map[string]string
 		arg, want string
@@ -230,6 +343,27 @@ func TestInitThatFailsChangesNothing(t *testing.T) {
 		{released("compose.yaml", "mine"), "--update", "compose.yaml exists already"},
 		{released("app.yaml", "a: &a [*a]"), "--update", "app.yaml: "},
 		{released("secrets/fleet.yaml", "cluster: a"), "--update", "found no gossip_keys"},
+		{map[string]string{"config/master.key": "of Rails"}, ".", "config exists already"},
+		{released("config/master.key", "of Rails"), "--update", "config exists already"},
+		{rolledBack, "--update", "compose.yaml exists already"},
+		{appended("app.yaml", "secrets: {token_key: {file: /srv/jwt.key}}"), "--update", "line 7: the secret token_key has"},
+		{appended("app.yaml", "secrets: {backend_key: {environment: A}}"), "--update", "line 7: the secret backend_key has"},
+		{appended("app.yaml", "secrets: {a: {file: $SKEIN_TOKEN_KEY}}"), "--update", "line 7: the secret a names"},
+		{further("secrets: {token_key: {file: /srv/jwt.key}}"), "--update", "own.yaml: line 1: the secret token_key"},
+		{further("services: {router: {secrets: [fleet]}}"), "--update", "own.yaml: line 1: this secret changes"},
+		{appended(".env", "SKEIN_TOKEN_KEY=/srv/fleet/../jwt.key"), "--update", "jwt.key is a link or not in this folder"},
+		{appended(".env", "COMPOSE_FILE=/deploy/compose/reload.yaml\nSKEIN_SETTINGS=/a"), "--update", "SKEIN_SETTINGS=/a is"},
+		{appended("secrets/fleet.yaml", "namespaces: [{handler: 'https://u:p@a'}]"), "--update", "line 2: this URL"},
+		{service("balancer: {volumes: ['/a:/usr/local/etc/haproxy/haproxy.cfg']}"), "--update", "line 7: a project mounts"},
+		{service("a: {volumes: ['${SKEIN_FOLDER}/secrets/backend.key:/k']}"), "--update", "line 7: a uses a key file"},
+		{service("b: {volumes: ['${SKEIN_BACKEND_KEY}:/k']}"), "--update", "line 7: b uses a key file"},
+		{service("c: {volumes: [{source: /srv/fleet/secrets}]}"), "--update", "line 7: c uses a key file"},
+		{service("d: {secrets: [fleet]}"), "--update", "line 7: a project has no secret fleet"},
+		{service("presence: {environment: [SKEIN_CONFIG=/a]}"), "--update", "line 7: SKEIN_CONFIG would hide"},
+		{
+			released("app.yaml", "services: {router: {environment: {SKEIN_API_KEYS: '[{file: /run/secrets/a, scopes: []}]'}}}"),
+			"--update", "line 1: presence instances could not read",
+		},
 	} {
 		t.Run(c.want, func(t *testing.T) {
 			t.Chdir(t.TempDir())

@@ -53,8 +53,10 @@ func (p *project) releasedDotenv() string {
 }
 
 func (p *project) convert(getenv func(string) string, readers Readers) error {
-	if !p.has(backupFolder) {
-		if err := p.refuseExisting(composeFile, overridesFile, optionsFile, variablesFile, "skein"); err != nil {
+	if !p.has(backupFolder + "/.env") {
+		err := p.refuseExisting(composeFile, overridesFile, configFolder, "skein", secretVariablesFile,
+			apiFolder, "secrets/gossip", "secrets/handler", "secrets/tokens", "secrets/verify")
+		if err != nil {
 			return err
 		}
 	}
@@ -63,13 +65,17 @@ func (p *project) convert(getenv func(string) string, readers Readers) error {
 		project: p, getenv: getenv, readers: readers, files: map[string][]byte{},
 		overrides: &yaml.Node{Kind: yaml.MappingNode},
 	}
-	for _, step := range []func() error{c.read, c.moveOptions, c.moveKeys, c.splitApp, c.splitVariables, c.save} {
+	for _, step := range []func() error{
+		c.read, c.checkSources, c.checkOwnFiles, c.useFolders,
+		c.moveOptions, c.moveKeys, c.splitApp, c.splitVariables, c.checkTargets, c.save,
+	} {
 		if err := step(); err != nil {
 			return fmt.Errorf("convert %s: %w", p.dir, err)
 		}
 	}
 
 	p.note("Converted the folder, with its keys, its project name and its volumes. The old files are in %s.", backupFolder)
+	p.note("The fleet now reads only %s and the folders in secrets, so make your changes there.", optionsFile)
 	return nil
 }
 
@@ -109,6 +115,9 @@ func (c *conversion) read() error {
 		app = tagReference.ReplaceAllLiteral(app, []byte(tag))
 	}
 	c.app, err = parse(app)
+	if err == nil {
+		err = c.checkComposeFile(c.app)
+	}
 	if err != nil {
 		return fmt.Errorf("app.yaml: %w", err)
 	}
@@ -125,11 +134,13 @@ func (c *conversion) lookup(name string) variable {
 
 // located returns the path in a variable. The folder may be a copy, whose .env still names the original.
 func (c *conversion) located(name string) string {
-	path := c.lookup(name).value
-	if rest, inside := strings.CutPrefix(path, c.env.get("SKEIN_FOLDER").value+"/"); inside {
-		return c.path(rest)
-	}
-	return path
+	path, _ := c.inFolder(c.lookup(name).value)
+	return c.path(path)
+}
+
+// inFolder cleans a path, and makes it relative if it is below SKEIN_FOLDER.
+func (c *conversion) inFolder(path string) (_ string, inside bool) {
+	return strings.CutPrefix(filepath.ToSlash(filepath.Clean(path)), c.env.get("SKEIN_FOLDER").value+"/")
 }
 
 // moveKeys copies the key files. The old ones stay until skein/replace has replaced the containers that mount them.
@@ -206,9 +217,14 @@ func (c *conversion) splitVariables() error {
 		kept = fmt.Appendf(nil, "COMPOSE_FILE='%s:%s'\n", composeFile, strings.Join(c.ownFiles, ":"))
 		c.note(".env still lists %s. Move their content into the project to commit it.", strings.Join(c.ownFiles, ", "))
 		for _, file := range c.ownFiles {
-			text, _ := os.ReadFile(file) //nolint:gosec // Compose reports a missing one
+			text, _ := c.readOwnFile(file) // checkOwnFiles has reported its error
 			references += string(text)
 		}
+	}
+
+	if c.files[handlerFile] != nil && strings.Contains(references, "SKEIN_HANDLER_SECRET") {
+		c.note("Routers now read %s, but your services still get SKEIN_HANDLER_SECRET.", handlerFile)
+		c.note("When you rotate that secret, set the variable to the new one before you remove the old one.")
 	}
 
 	for _, v := range c.env {

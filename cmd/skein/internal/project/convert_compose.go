@@ -1,7 +1,10 @@
 package project
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,6 +27,52 @@ func (c *conversion) supplied(section string) []string {
 	return strings.Fields(names)
 }
 
+// mountedKey matches the path of a key in a container of 0.15.0, and the character after it.
+var mountedKey = regexp.MustCompile(`/run/secrets/(backend|token)_key($|[^\w.-])`)
+
+// useFolders makes Skein's services read their keys from the folders of a project, instead of single files.
+func (c *conversion) useFolders() error {
+	paths := strings.NewReplacer("/run/secrets/backend_key", backendKeyFile, "/run/secrets/token_key", tokenKeysFile)
+	isOld := func(secret *yaml.Node) bool {
+		return slices.Contains([]string{"fleet", "backend_key", "token_key"}, secret.Value)
+	}
+
+	for _, name := range []string{"router", "presence", "edge"} {
+		for _, value := range entries(c.environment(name)) {
+			value.Value = mountedKey.ReplaceAllStringFunc(value.Value, paths.Replace)
+		}
+		if secrets := valueOf(c.service(name), "secrets"); secrets != nil {
+			secrets.Content = slices.DeleteFunc(secrets.Content, isOld)
+			if len(secrets.Content) == 0 {
+				remove(c.service(name), "secrets")
+			}
+		}
+	}
+
+	for key, service := range entries(valueOf(c.app, "services")) {
+		if line := lineOf(valueOf(service, "secrets"), func(name string) bool { return name == "fleet" }); line != 0 {
+			return fmt.Errorf("app.yaml: line %d: a project has no secret fleet; remove it from %s", line, key.Value)
+		}
+	}
+	return nil
+}
+
+// keepFileLimit keeps a limit that the user has chosen, or on which SKEIN_MAX_CLIENTS relies. A project otherwise
+// has the limit of Docker.
+func (c *conversion) keepFileLimit() {
+	limit := c.lookup("SKEIN_NOFILE").value
+	if limit == "" && c.lookup("SKEIN_MAX_CLIENTS").value == "" {
+		return
+	}
+
+	for _, name := range []string{"edge", "balancer"} {
+		service := child(child(c.app, "services", yaml.MappingNode), name, yaml.MappingNode)
+		if limits := child(service, "ulimits", yaml.MappingNode); valueOf(limits, "nofile") == nil {
+			set(limits, "nofile", &yaml.Node{Kind: yaml.ScalarNode, Value: cmp.Or(limit, "1048576")})
+		}
+	}
+}
+
 // splitApp divides app.yaml into compose.yaml and overrides.yaml.
 func (c *conversion) splitApp() error {
 	text, err := template(composeFile)
@@ -39,6 +88,7 @@ func (c *conversion) splitApp() error {
 	if err := c.connectBackend(example); err != nil {
 		return err
 	}
+	c.keepFileLimit()
 	c.dropNeedlessParts()
 
 	for key, section := range entries(c.app) {
@@ -86,9 +136,8 @@ func (c *conversion) splitSection(name string, section, compose *yaml.Node) {
 func (c *conversion) connectBackend(example *yaml.Node) error {
 	secrets := child(c.app, "secrets", yaml.MappingNode)
 	remove(secrets, "fleet")
-	for name, file := range map[string]string{"backend_key": backendKeyFile, "token_key": tokenKeysFile} {
-		set(child(secrets, name, yaml.MappingNode), "file", scalar("./"+file))
-	}
+	set(child(secrets, "backend_key", yaml.MappingNode), "file", scalar("./"+backendKeyFile))
+	set(child(secrets, "token_key", yaml.MappingNode), "file", scalar("./"+tokenKeysFile))
 
 	backend := c.service("backend")
 	if backend == nil || backend.Kind != yaml.MappingNode {

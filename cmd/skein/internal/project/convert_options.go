@@ -19,8 +19,10 @@ var (
 		`demo|insecure|fleet_auth|watch_config|token_keys|token_secrets|group)$|` +
 		`^(grpc|gossip|tls|public_tls|proxy|dashboard|kubernetes)(_|$)|_(file|ca)$`)
 
-	secretOption = regexp.MustCompile(`^(handler_secret|handler_headers|history_store|bridge|gossip_keys)$`)
-	urlPassword  = regexp.MustCompile(`://[^/\s]*@`)
+	secretOption = regexp.MustCompile(`^(handler_(secret|headers)|history_store|bridge|(gossip|supabase)_keys)$`)
+
+	// credentials matches a URL with a user or a query. Either can be a secret, whatever its name.
+	credentials = regexp.MustCompile(`://\S*[@?]`)
 )
 
 // moveOptions fills skein.yaml from the three sources of 0.15.0. Each one overrides those before it.
@@ -87,11 +89,15 @@ func (c *conversion) moveSettingsFile() error {
 
 	for key, value := range entries(settings) {
 		name := variableOf(key.Value)
-		isSecret := secretOption.MatchString(key.Value) || urlPassword.MatchString(value.Value)
+		line := lineOf(value, credentials.MatchString)
+		isSecret := secretOption.MatchString(key.Value) || line != 0
 		switch {
 		case c.moveToKeyFile(key.Value, value):
 		case key.Value == "api_keys": // a variable has hidden them
 		case key.Value == "history_store" && c.valkey:
+		case isSecret && slices.Contains([]string{"namespaces", "mounts"}, key.Value):
+			return fmt.Errorf("%s: line %d: this URL can have a secret, which would be committed; write ${NAME} "+
+				"instead, and give router, presence and edge that variable in app.yaml, from .env", path, line)
 		case isSecret:
 			c.files[secretVariablesFile] = assign(c.files[secretVariablesFile], asVariable(name, value))
 			c.pass(name, c.readers[key.Value]...)
@@ -185,7 +191,7 @@ func (c *conversion) moveVariable(key string) error {
 // isPublic reports whether a value is complete as it stands, and can be committed.
 func isPublic(key, value string) bool {
 	return value != "" && !strings.Contains(value, "$") &&
-		!secretOption.MatchString(key) && !urlPassword.MatchString(value)
+		!secretOption.MatchString(key) && !credentials.MatchString(value)
 }
 
 // setOption writes the value of a variable into skein.yaml, which reads a text as the variable did.
@@ -197,7 +203,7 @@ func (c *conversion) setOption(key, value string) error {
 
 	if slices.Contains([]string{"namespaces", "api_keys", "mounts"}, key) {
 		var err error
-		node, err = parse([]byte(strings.ReplaceAll(value, "/run/secrets/backend_key", backendKeyFile)))
+		node, err = parse([]byte(value))
 		if err != nil {
 			return err
 		}

@@ -91,6 +91,23 @@ func items(n *yaml.Node) []*yaml.Node {
 	return n.Content
 }
 
+// lineOf returns the line of the first key or value below a node that matches, or 0.
+func lineOf(n *yaml.Node, matches func(string) bool) int {
+	if n == nil {
+		return 0
+	}
+	if n.Kind == yaml.ScalarNode && matches(n.Value) {
+		return n.Line
+	}
+
+	for _, child := range n.Content {
+		if line := lineOf(child, matches); line != 0 {
+			return line
+		}
+	}
+	return 0
+}
+
 func textOf(n *yaml.Node) string {
 	if n == nil || n.Tag == "!!null" {
 		return ""

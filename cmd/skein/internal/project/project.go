@@ -22,6 +22,7 @@ import (
 // Files of a project.
 const (
 	composeFile   = "compose.yaml"
+	configFolder  = "config" // the edges mount it, so it must have no files of the application
 	optionsFile   = "config/skein.yaml"
 	variablesFile = "config/fleet.env"
 	fleetFile     = "skein/fleet.yaml"
@@ -64,7 +65,7 @@ func (p *project) completeSecrets() error {
 }
 
 func (p *project) create() error {
-	err := p.refuseExisting(composeFile, optionsFile, variablesFile, "skein", "secrets")
+	err := p.refuseExisting(composeFile, configFolder, "skein", "secrets")
 	if err != nil {
 		return err
 	}
@@ -117,11 +118,34 @@ func (p *project) update(getenv func(string) string, readers Readers) error {
 		return err
 	}
 
-	err := p.completeSecrets()
-	p.note("The project now runs the images of %s, unless you set a tag in %s.", version.Number(), variablesFile)
-	p.note("Build these images, and apply them to the running fleet with:")
+	err := errors.Join(p.completeSecrets(), p.notePinnedTags(getenv))
+	p.note("Build the images of %s, and apply them to the running fleet with:", version.Number())
 	p.note("  skein/replace")
 	return err
+}
+
+// notePinnedTags names each variable that keeps a service on other images, such as the one that skein/deploy saves.
+func (p *project) notePinnedTags(getenv func(string) string) error {
+	tags := []string{"SKEIN_TAG", "SKEIN_ROUTER_TAG", "SKEIN_PRESENCE_TAG", "SKEIN_EDGE_TAG"}
+	warn := func(name, tag, place string) {
+		if tag != "" && tag != version.Number() {
+			p.note("Warning: %s=%s in %s keeps the images of that tag. Remove it to upgrade them.", name, tag, place)
+		}
+	}
+
+	for _, name := range tags {
+		warn(name, getenv(name), "your shell")
+	}
+	for _, file := range []string{".env", variablesFile, secretVariablesFile} {
+		text, err := os.ReadFile(p.path(file))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		for _, name := range tags {
+			warn(name, parseDotenv(string(text)).get(name).value, file)
+		}
+	}
+	return nil
 }
 
 // refuseExisting protects the user's files. It includes those that Compose would ignore beside compose.yaml.
