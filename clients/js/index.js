@@ -4061,16 +4061,19 @@ var Rows = class {
       this.sorted = [...kept, ...this.added].sort(compare);
       this.items = this.sorted.map(({ item }) => item);
     } else {
-      this.edit([...this.replaced].map((row) => ({ index: this.indexOf(row, compare) })));
+      this.edit(this.removals());
       this.edit([...this.added].sort(compare).map((row) => ({ index: placeIn(this.sorted, row, compare), row })));
     }
     this.replaced = /* @__PURE__ */ new Set();
     this.added = /* @__PURE__ */ new Set();
     this.changed = false;
   }
-  indexOf(row, compare) {
-    const at = placeIn(this.sorted, row, compare);
-    return this.sorted[at] === row ? at : this.sorted.indexOf(row);
+  removals() {
+    const edits = [];
+    for (let index = this.sorted.length - 1; index >= 0 && edits.length < this.replaced.size; index--) {
+      if (this.replaced.has(this.sorted[index])) edits.push({ index });
+    }
+    return edits;
   }
   edit(edits) {
     if (edits.length === 0) return;

@@ -205,8 +205,8 @@ export class Rows {
       this.sorted = [...kept, ...this.added].sort(compare);
       this.items = this.sorted.map(({ item }) => item);
     } else {
-      // These steps look at few rows, because a visit of each would take most of the time of a change in a long list.
-      this.edit([...this.replaced].map((row) => ({ index: this.indexOf(row, compare) })));
+      // These steps read few items, because that would take most of the time of a change in a long list.
+      this.edit(this.removals());
       this.edit([...this.added].sort(compare).map((row) => ({ index: placeIn(this.sorted, row, compare), row })));
     }
 
@@ -216,12 +216,16 @@ export class Rows {
   }
 
   /**
-   * indexOf finds a row of sorted. It is not at its place in the order if the application has modified an item.
-   * @type {(row: Row, compare: (a: Row, b: Row) => number) => number}
+   * removals finds the replaced rows in sorted. It compares no items, because the application's sort function may no
+   * longer know them.
+   * @type {() => Edit[]}
    */
-  indexOf(row, compare) {
-    const at = placeIn(this.sorted, row, compare);
-    return this.sorted[at] === row ? at : this.sorted.indexOf(row);
+  removals() {
+    const edits = [];
+    for (let index = this.sorted.length - 1; index >= 0 && edits.length < this.replaced.size; index--) {
+      if (this.replaced.has(this.sorted[index])) edits.push({ index });
+    }
+    return edits;
   }
 
   /** @type {(edits: Edit[]) => void} */

@@ -22,7 +22,7 @@ test("a change in a long list reads few of its rows", () => {
 
   rows.put(rowOf({ id: 7, rank: 3000.5 }, "test"));
   rows.sort(byRank, { anew: false });
-  assert.ok(read.size <= 26, `read ${read.size} rows, want at most those of two binary searches`);
+  assert.ok(read.size <= 13, `read ${read.size} rows, want at most those of a binary search`);
   assert.deepEqual([rows.items.length, rows.items[7].id, rows.items[3000].id], [4096, 8, 7]);
 });
 
@@ -37,4 +37,18 @@ test("an item that the application has modified gets its place from the next mes
     const others = items.map((item) => item.id).filter((other) => other !== id);
     assert.deepEqual(rows.items.map((item) => item.id), [...others, id]);
   }
+});
+
+test("the application's sort function never receives a deleted or replaced item", () => {
+  const items = Array.from({ length: 8 }, (_, id) => ({ id, rank: id }));
+  const rows = rowsOf(items);
+  const replacement = { id: 5, rank: -1 };
+  rows.put(rowOf({ id: 4, deleted: true }, "test"));
+  rows.put(rowOf(replacement, "test"));
+
+  const known = new Map([...items, replacement].map((item) => [item, item]));
+  known.delete(items[4]);
+  known.delete(items[5]);
+  rows.sort(orderOf((a, b) => known.get(a).rank - known.get(b).rank), { anew: false });
+  assert.deepEqual(rows.items.map((item) => item.id), [5, 0, 1, 2, 3, 6, 7]);
 });
