@@ -110,6 +110,7 @@ func (r *HistoryReader) add(k key, one read) {
 func (r *HistoryReader) begin(k key, reads []read) {
 	c := &historyCall{reader: r, key: k, reads: reads, page: &hub.Page{}, epoch: k.epoch, latest: k.latest}
 	c.queued = r.queue.clock()
+	c.deadline = time.Now().Add(r.FailureTimeout.Extend(clientPatience))
 
 	after, newest := reads[0].after, reads[0].after
 	for _, one := range reads {
@@ -136,6 +137,7 @@ type historyCall struct {
 	trace    []byte
 	repairs  bool          // the hub waits for it
 	queued   time.Duration // by the clock of the queue
+	deadline time.Time     // of its wait in the queue, unless it repairs
 	began    time.Time     // of the first request since the last response; zero before it
 	page     *hub.Page
 	bytes    int
@@ -155,13 +157,16 @@ func (c *historyCall) next(after uint64) {
 	c.after = after
 	fits := r.queue.add(c, channels)
 	if !fits {
-		go c.end(queue.RefusalError{RetryAfter: backoff.Soon()})
+		c.refuse()
 		return
 	}
 	r.beginRequests()
 }
 
-// beginRequests gives the free places to the calls that wait.
+// refuse ends a call for which the queue has no room or no time.
+func (c *historyCall) refuse() { go c.end(queue.RefusalError{RetryAfter: backoff.Soon()}) }
+
+// beginRequests gives the free places to the calls that wait, and refuses those that have waited too long.
 func (r *HistoryReader) beginRequests() {
 	for c := r.queue.take(); c != nil; c = r.queue.take() {
 		starved := r.queue.clock()-c.queued >= r.FailureTimeout.Extend(HistoryTimeout)
@@ -171,6 +176,10 @@ func (r *HistoryReader) beginRequests() {
 		} else {
 			c.request()
 		}
+	}
+
+	for _, c := range r.queue.takeOverdue() {
+		c.refuse()
 	}
 }
 

@@ -12,14 +12,17 @@ const (
 	// spareRequests is the number of requests of clients that may wait beyond one for each channel. Those of channels
 	// that have ended stay in the queue.
 	spareRequests = 1 << 14
+	// clientPatience is how long the call of a client may wait for a place. Clients give up a join after 10 s and repeat
+	// it, so a longer queue would serve only joins that nobody waits for.
+	clientPatience = 6 * time.Second
 )
 
 // requestQueue has the calls whose next request waits for its turn. After the loss of a router, that can be one for
 // each topic, and after the loss of an edge, one for each channel. The two kinds take turns, so that neither crowd
 // delays the other kind. All methods may be called concurrently.
 //
-// A wait behind requests that succeed is only the size of the work, so it has no timeout. The queue has a clock of its
-// own instead, which only counts the time that it loses to requests that fail.
+// For a repair, a wait behind requests that succeed is only the size of the work, so it has no timeout. The queue has
+// a clock of its own instead, which only counts the time that it loses to requests that fail.
 type requestQueue struct {
 	mu       sync.Mutex // guards the fields below
 	repairs  list.List  // of *historyCall
@@ -71,6 +74,22 @@ func (q *requestQueue) take() *historyCall {
 	q.running++
 	c, _ := from.Remove(from.Front()).(*historyCall)
 	return c
+}
+
+// takeOverdue removes the calls of clients that still have no place after their deadline.
+func (q *requestQueue) takeOverdue() (overdue []*historyCall) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	for q.running == maxRequests && q.clients.Len() > 0 {
+		c, _ := q.clients.Front().Value.(*historyCall)
+		if time.Now().Before(c.deadline) {
+			break
+		}
+		q.clients.Remove(q.clients.Front())
+		overdue = append(overdue, c)
+	}
+	return overdue
 }
 
 // finished frees the place of a request. wasted is the time for which a failed one has held it.

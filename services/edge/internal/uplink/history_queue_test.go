@@ -111,7 +111,8 @@ func TestWaitingReadsOfClientsAreBoundedByTheChannels(t *testing.T) {
 	const reads = 60_000
 	for channels, want := range map[int]int64{10_000: reads - 10_000 - 1<<14 - 64, reads: 0} {
 		testkit.Bubble(t, func(t *testing.T) {
-			r := uplink.NewHistoryReader(&distant{respond: healthy}, decode)
+			quick := func(string) (time.Duration, error) { return time.Millisecond, nil }
+			r := uplink.NewHistoryReader(&distant{respond: quick}, decode)
 			r.Channels = func() int { return channels }
 			var joins crowd
 			for i := range reads {
@@ -127,6 +128,35 @@ func TestWaitingReadsOfClientsAreBoundedByTheChannels(t *testing.T) {
 			joins.Wait()
 			if got := joins.failed.Load(); got != want {
 				t.Errorf("with %d channels, %d reads were refused, want %d", channels, got, want)
+			}
+		})
+	}
+}
+
+func TestJoinsAreServedOrRefusedWhileTheirClientsWait(t *testing.T) {
+	for _, repairCount := range []int{0, 10_000} {
+		testkit.Bubble(t, func(t *testing.T) {
+			const size = 30_000
+			r := uplink.NewHistoryReader(&distant{respond: healthy}, decode)
+			r.Channels = func() int { return size }
+			var repairs, joins crowd
+			for i := range repairCount {
+				r.Read(fmt.Sprint("repair:", i), at(1), repairs.result())
+			}
+
+			began := time.Now()
+			for i := range size {
+				r.ReadForClient(nil, fmt.Sprint(i), at(1), 0, joins.result())
+			}
+			joins.Wait()
+			took, served := time.Since(began), size-joins.failed.Load()
+			if took > 7*time.Second || served < 1_800 {
+				t.Errorf("%d joins were served, and the last has waited %s, want at least 1,800 and 7s", served, took)
+			}
+
+			repairs.Wait()
+			if got := repairs.failed.Load(); got != 0 {
+				t.Errorf("%d repairs failed, want 0", got)
 			}
 		})
 	}
