@@ -3,10 +3,8 @@ package edge
 import (
 	"context"
 	"strings"
-	"time"
 
 	"github.com/skein-mesh/skein/internal/cluster"
-	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/internal/session"
@@ -61,21 +59,20 @@ func (e calls) poll(ctx context.Context, req *meshv1.PollRequest) *meshv1.PollRe
 // sessionGone is the status for long-poll clients without a session.
 const sessionGone = 410
 
-// awaitLastMessages keeps the close of a whole topic behind the broadcasts that have arrived before it. The disconnect
-// of a user or a connection waits for nothing.
+// awaitLastMessages lets the backlogs of a closing topic or prefix end at the pace of the writers. A session would
+// otherwise take its share at once, which suits only the few sessions of a user or a connection.
 func (e calls) awaitLastMessages(ctx context.Context, what *meshv1.Disconnect) {
 	if what.GetUser() != "" || what.GetConnection() != nil {
 		return
 	}
 
-	delivered := make(chan struct{})
-	done := func() { close(delivered) }
-	if topic := what.GetTopic(); strings.HasSuffix(topic, "*") {
-		e.hub.AfterAllDeliveries(time.Time{}, done)
-	} else {
-		e.hub.AfterDeliveries(topic, func() { e.hub.AfterDeliveries(topic+channel.PrivateSuffix, done) })
-	}
-	wait.For(ctx, delivered)
+	name, isPrefix := strings.CutSuffix(what.GetTopic(), "*")
+	e.hub.AwaitDeliveries(ctx, func(topic string) bool {
+		if isPrefix {
+			return strings.HasPrefix(topic, name)
+		}
+		return topic == name || topic == name+channel.PrivateSuffix
+	})
 }
 
 // disconnect closes the connections or channels that match all fields of the request.

@@ -36,9 +36,22 @@ func (e *Edge) serve(ctx context.Context) error {
 
 // disconnectAll is [solo.Process.Disconnect].
 func (e *Edge) disconnectAll() {
+	e.finishDeliveries()
 	e.clients.restarting.Store(true)
 	close(e.restart)
 	<-e.served
+}
+
+// finishDeliveries waits for the backlogs of large topics, whose messages the router has already acknowledged.
+func (e *Edge) finishDeliveries() {
+	limits := e.current().draining
+	ctx, cancel := context.WithTimeout(context.Background(), max(limits.Deadline, limits.Spread))
+	defer cancel()
+
+	delivered := e.hub.AwaitDeliveries(ctx, func(string) bool { return true })
+	if !delivered {
+		e.deps.Telemetry.Log.Warn("disconnecting clients before they have all broadcasts; raise drain-deadline")
+	}
 }
 
 // awaited returns the number of connections for which a drain waits.

@@ -78,8 +78,6 @@ type Deps struct {
 	// FlushUntil calls done when the hub has the deliveries that some routers have queued.
 	// last is the latest delivery of one of the routers, or nil.
 	FlushUntil func(routers []string, last *meshv1.Position, done func())
-	// AfterBroadcasts calls done when clients have the broadcasts that the hub has received since a time; may be nil.
-	AfterBroadcasts func(since time.Time, done func())
 	// Telemetry records the spans and metrics of gRPC for the calls; nil for none.
 	Telemetry *telemetry.Telemetry
 	// Limits receives the calls that have waited long, or in vain; may be nil.
@@ -103,7 +101,6 @@ type Callout struct {
 	cfg        live.Value[Config]
 	routers    *routers
 	flush      func(routers []string, last *meshv1.Position, done func())
-	delivered  func(since time.Time, done func()) // see [Deps.AfterBroadcasts]
 	metrics    *instruments
 	log        *slog.Logger
 	tracer     telemetry.Tracer
@@ -138,7 +135,6 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 	c := &Callout{cfg: live.Fixed(cfg), flush: deps.FlushUntil, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
 	c.limits, c.draining = deps.Limits, deps.Draining
 	c.inline = deps.NonBlocking
-	c.delivered = deps.AfterBroadcasts
 	c.lapses = deps.Lapses
 	if c.lapses == nil {
 		c.lapses = func() (uint64, bool) { return 0, true }
@@ -273,7 +269,6 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 	call := &callstream.Call{Request: req, Response: resp, NonBlocking: c.inline}
 	call.Key = who.ScopedKey
 
-	since := time.Now()
 	c.send(c.spec(callstream.Push, ns, who), call, func(err error) {
 		if err != nil {
 			done(protocol.PushResponse{}, err)
@@ -282,18 +277,8 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 
 		r := pushResponse(resp)
 		r.Failed = call.Receipt.Failed
-		c.afterBroadcasts(call.Receipt, since, func() { done(r, nil) })
+		c.flush(call.Receipt.Owners, call.Receipt.Delivery, func() { done(r, nil) })
 	})
-}
-
-// afterBroadcasts calls done when clients have what a handler has published since a time. The edge does not know the
-// topics, so it waits for all that have had a broadcast since then.
-func (c *Callout) afterBroadcasts(receipt callstream.Receipt, since time.Time, done func()) {
-	inHub := done
-	if len(receipt.Owners) > 0 && c.delivered != nil {
-		inHub = func() { c.delivered(since, done) }
-	}
-	c.flush(receipt.Owners, receipt.Delivery, inHub)
 }
 
 // callSpec describes a call without its content.

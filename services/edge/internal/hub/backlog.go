@@ -1,9 +1,9 @@
 package hub
 
 import (
-	"sync/atomic"
-	"time"
+	"context"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/queue"
 )
 
@@ -11,11 +11,17 @@ import (
 const stepSize = 1024
 
 // A backlog is full above a size that grows with its topic. That bounds the memory of all backlogs by the
-// subscribers, and leaves the most room where a broadcast takes longest.
+// subscribers, and leaves the most room where a broadcast takes longest. The maximum lets a client's send queue take
+// its share at once; see [Hub.Expedite].
 const (
 	backlogBytesPerSubscriber = 32
 	minBacklogBytes           = 64 << 10
+	maxBacklogBytes           = 1 << 20
 )
+
+// maxVisits bounds the work in all backlogs together, and so the time for which a message or the news of a gap waits
+// in one. It leaves room for a burst of 64 broadcasts to 100,000 subscribers.
+const maxVisits = 6_500_000
 
 // backlog has the work of a topic that takes more than one step. Its own goroutine does that work, so that a large
 // topic does not delay the other topics of its router or shard. While a topic has a backlog, all work for its
@@ -23,7 +29,6 @@ const (
 type backlog struct {
 	passes   []*pass       // the first one is in progress, and stays until its done has returned
 	bytes    int           // memory of the passes
-	arrived  time.Time     // when the latest broadcast was added
 	progress chan struct{} // is closed and replaced after each pass
 }
 
@@ -38,6 +43,7 @@ type pass struct {
 	bytes  int              // of its payload
 
 	number uint32
+	visits int // the members when it was added
 	left   int // all members that it has yet to visit have a lower index
 }
 
@@ -61,8 +67,9 @@ func (h *Hub) each(sh *shard, t *topic, p pass) {
 
 func (h *Hub) enqueue(sh *shard, t *topic, p pass) {
 	if p.visit != nil {
-		p.number, p.left = t.passes, len(t.members)
+		p.number, p.visits, p.left = t.passes, len(t.members), len(t.members)
 		t.passes++
+		h.counts.visits.Add(int64(p.visits))
 	}
 
 	h.beginBacklog(sh, t)
@@ -112,6 +119,7 @@ func (h *Hub) nextPass(sh *shard, t *topic, completed *pass) *pass {
 		b.passes[0] = nil
 		b.passes = b.passes[1:]
 		b.bytes -= heldOverhead + completed.bytes
+		h.counts.visits.Add(-int64(completed.visits))
 	}
 	close(b.progress)
 
@@ -133,11 +141,7 @@ func step(sh *shard, t *topic, p *pass) (more bool) {
 	p.left = min(p.left, len(t.members))
 	for range min(p.left, stepSize) {
 		p.left--
-		s := t.members[p.left]
-		if state := s.subscription(); state.nextPass == p.number {
-			state.nextPass++
-			p.visit(s)
-		}
+		p.offer(t.members[p.left])
 	}
 
 	if p.left == 0 && p.finish != nil {
@@ -146,9 +150,44 @@ func step(sh *shard, t *topic, p *pass) (more bool) {
 	return p.left > 0
 }
 
+// offer visits a member if this is the pass that it waits for.
+func (p *pass) offer(s Subscriber) {
+	if state := s.subscription(); state.nextPass == p.number {
+		state.nextPass++
+		p.visit(s)
+	}
+}
+
+// Expedite gives one subscriber what the backlog of its topic has for it, ahead of the others. A reply or a close can
+// then follow these broadcasts without a wait.
+func (h *Hub) Expedite(name string, s Subscriber) {
+	if !h.Backlogged(name) {
+		return
+	}
+
+	defer h.later.run()
+	sh := h.shard(name)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+
+	t := sh.topics[name]
+	if t == nil || t.backlog == nil {
+		return
+	}
+	for _, p := range t.backlog.passes {
+		isMember := s.subscription().index != 0 // a visit can remove it
+		if isMember && p.visit != nil {
+			p.offer(s)
+		}
+	}
+}
+
+// HasBacklogs reports whether any topic is [Hub.Backlogged].
+func (h *Hub) HasBacklogs() bool { return h.counts.backlogs.Load() > 0 }
+
 // Backlogged reports whether the subscribers of a topic have yet to receive something that the hub has accepted.
 func (h *Hub) Backlogged(name string) bool {
-	if h.counts.backlogs.Load() == 0 {
+	if !h.HasBacklogs() {
 		return false
 	}
 
@@ -162,11 +201,11 @@ func (h *Hub) Backlogged(name string) bool {
 // AwaitRoom returns false unless the backlog of a topic is full. Otherwise it waits until the backlog has become
 // shorter, and returns true. The source of a topic's broadcasts must repeat the call until it returns false.
 func (h *Hub) AwaitRoom(name string) (waited bool) {
-	if h.counts.backlogs.Load() == 0 {
+	if !h.HasBacklogs() {
 		return false
 	}
 
-	progress := h.shard(name).progressIfFull(name)
+	progress := h.progressIfFull(name)
 	if progress == nil {
 		return false
 	}
@@ -174,7 +213,8 @@ func (h *Hub) AwaitRoom(name string) (waited bool) {
 	return true
 }
 
-func (sh *shard) progressIfFull(name string) <-chan struct{} {
+func (h *Hub) progressIfFull(name string) <-chan struct{} {
+	sh := h.shard(name)
 	sh.mu.RLock()
 	defer sh.mu.RUnlock()
 
@@ -183,8 +223,8 @@ func (sh *shard) progressIfFull(name string) <-chan struct{} {
 		return nil
 	}
 
-	limit := max(backlogBytesPerSubscriber*len(t.members), minBacklogBytes)
-	if t.backlog.bytes <= limit {
+	limit := min(max(backlogBytesPerSubscriber*len(t.members), minBacklogBytes), maxBacklogBytes)
+	if t.backlog.bytes <= limit && h.counts.visits.Load() <= maxVisits {
 		return nil
 	}
 	return t.backlog.progress
@@ -207,33 +247,33 @@ func (h *Hub) AfterDeliveries(name string, done func()) {
 	}
 }
 
-// AfterAllDeliveries is [Hub.AfterDeliveries] for all topics of which the hub has accepted a broadcast since a time.
-func (h *Hub) AfterAllDeliveries(since time.Time, done func()) {
-	if h.counts.backlogs.Load() == 0 {
-		done()
-		return
+// AwaitDeliveries waits until the subscribers of the matching topics have the broadcasts that the hub has accepted so
+// far. It returns false if ctx ends first. match is called while a lock of the hub is held.
+func (h *Hub) AwaitDeliveries(ctx context.Context, match func(topic string) bool) bool {
+	if !h.HasBacklogs() {
+		return true
 	}
 
-	var awaited atomic.Int64
-	reached := func() {
-		if awaited.Add(-1) == 0 {
-			done()
-		}
-	}
-
-	awaited.Add(1) // for this search
+	var awaited []chan struct{}
 	for i := range h.shards {
 		sh := &h.shards[i]
 		sh.mu.Lock()
 		for t := range sh.backlogged {
-			if !t.backlog.arrived.Before(since) {
-				awaited.Add(1)
-				h.enqueue(sh, t, pass{done: reached})
+			if match(t.name) {
+				reached := make(chan struct{})
+				awaited = append(awaited, reached)
+				h.enqueue(sh, t, pass{done: func() { close(reached) }})
 			}
 		}
 		sh.mu.Unlock()
 	}
-	reached()
+
+	for _, reached := range awaited {
+		if !wait.For(ctx, reached) {
+			return false
+		}
+	}
+	return true
 }
 
 // backlogBytes returns the size of all backlogs.

@@ -1,8 +1,8 @@
 package hub_test
 
 import (
+	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -183,20 +183,24 @@ func TestLargeTopicDelaysOnlyWhatMustFollowIt(t *testing.T) {
 		h.Leave("t", banned, nil)
 		h.Join("t", late)
 
-		var order []string
-		note := func(what string) func() {
-			return func() { order = append(order, fmt.Sprint(what, " ", len(all[1].log))) }
+		if !h.AwaitDeliveries(t.Context(), func(topic string) bool { return topic == "small" }) {
+			t.Error("the wait for the small topic has failed")
 		}
-		h.AfterDeliveries("t", note("reply"))
-		h.AfterAllDeliveries(time.Time{}, note("fence"))
-		h.AfterDeliveries("small", note("other reply"))
-		time.Sleep(time.Second) // virtual time
-		h.AfterAllDeliveries(time.Now(), note("later handler"))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if h.AwaitDeliveries(ctx, everyTopic) {
+			t.Error("the wait for all topics has overtaken the backlog")
+		}
+
+		for _, l := range []*listener{all[1], all[1], banned, late} {
+			h.Expedite("t", l)
+		}
+		all[1].got(t, frame)
+		all[2].got(t)
 
 		resume()
-		if want := []string{"other reply 0", "later handler 0", "reply 1", "fence 1"}; !slices.Equal(order, want) {
-			t.Errorf("got %q, want %q", order, want)
-		}
+		all[1].got(t)
+		all[2].got(t, frame)
 		banned.got(t)
 		late.got(t, "joined")
 		if h.Backlogged("t") {
@@ -236,6 +240,36 @@ func TestBacklogIsBoundedByItsSubscribers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBacklogsAreBoundedByTheirWork(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const size = 50_000
+		h, all, resume := stalled(t, size)
+		var accepted atomic.Int64
+		go func() {
+			for range 2 * hub.MaxVisits / size {
+				h.Deliver(broadcast())
+				accepted.Add(1)
+				for waited := true; waited; {
+					waited = h.AwaitRoom("t")
+				}
+			}
+		}()
+		synctest.Wait()
+
+		// The pass that has stalled still counts.
+		if got := accepted.Load() * size; got != hub.MaxVisits {
+			t.Errorf("the backlog has accepted %d visits, want %d", got, hub.MaxVisits)
+		}
+		if h.AwaitRoom("small") {
+			t.Error("a topic without a backlog has waited")
+		}
+		for _, l := range all {
+			h.Leave("t", l, nil)
+		}
+		resume()
+	})
 }
 
 // restless is a subscriber that changes the topic when the hub has released its lock.

@@ -26,6 +26,7 @@ type counts struct {
 	vacancies atomic.Int64
 	members   atomic.Int64
 	backlogs  atomic.Int64
+	visits    atomic.Int64 // of the passes in all backlogs
 	delivered atomic.Uint64
 	repairs   atomic.Uint64
 	dropped   [reasons]atomic.Uint64

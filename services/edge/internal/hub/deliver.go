@@ -1,8 +1,6 @@
 package hub
 
 import (
-	"time"
-
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -174,7 +172,6 @@ func (h *Hub) sendLater(sh *shard, t *topic, m *Message) {
 		finish: func() { h.counts.delivered.Add(n) },
 		bytes:  len(m.broadcast.Event) + len(m.broadcast.Payload),
 	})
-	t.backlog.arrived = time.Now()
 }
 
 // Position returns the position of the broadcast in the history of its topic.

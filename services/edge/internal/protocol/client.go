@@ -204,6 +204,15 @@ func (c *Client) Joined(yield func(topic, user string) bool) {
 	}
 }
 
+// Receiving yields the channels whose broadcasts the client receives.
+func (c *Client) Receiving(yield func(*Channel) bool) {
+	for _, ch := range c.channels {
+		if ch.phase.receives() && !yield(ch) {
+			return
+		}
+	}
+}
+
 // Pending returns the number of messages that wait or have no result yet.
 func (c *Client) Pending() int { return int(c.pending) }
 

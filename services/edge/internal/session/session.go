@@ -170,6 +170,8 @@ func (s *Session) move(closeConn func() bool) bool {
 // the socket is being closed, and how many channels ended. A join that learns its user later needs
 // [Directory.KeepKick].
 func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels int) {
+	s.expedite("")
+
 	var bans []protocol.Banned
 	s.run(func() {
 		var few [2]string
@@ -196,6 +198,24 @@ func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels 
 		}
 	}
 	return false, len(bans)
+}
+
+// expedite sends the client the broadcasts that wait for it in the backlog of a topic, or of all its topics if topic is
+// empty. That keeps the next reply or close behind them, however long the other subscribers need.
+func (s *Session) expedite(topic string) {
+	if !s.shared.Hub.HasBacklogs() {
+		return
+	}
+
+	s.mu.Lock()
+	receiving := slices.Collect(s.client.Receiving)
+	s.mu.Unlock()
+
+	for _, c := range receiving {
+		if topic == "" || topic == c.Topic() {
+			s.shared.Hub.Expedite(c.Topic(), channelOf(c))
+		}
+	}
 }
 
 // Info is the state of a session.

@@ -42,14 +42,14 @@ func (s *Session) report(topic string, facts protocol.Facts) protocol.Report {
 
 // publish passes a broadcast to the mesh. If it is traced, it carries the context of its span.
 func (s *Session) publish(e protocol.Publish) {
-	p, b := e.Push, e.Broadcast
+	p, b, topic := e.Push, e.Broadcast, e.Broadcast.Topic
 	if within := spanOf(p.Span()).context; within != nil {
 		b.Trace = within
 	}
 
 	own := s.shared.beginSpan(protocol.PublishSpan, b.Topic, b.Trace, e.Wait)
 	if own.end == nil {
-		s.shared.Mesh.Publish(b, func(err error) { s.post(protocol.Published{Push: p, Err: err}) })
+		s.shared.Mesh.Publish(b, func(err error) { s.published(p, topic, err) })
 		return
 	}
 
@@ -59,8 +59,14 @@ func (s *Session) publish(e protocol.Publish) {
 	s.shared.Mesh.Publish(b, func(err error) {
 		r.Err = err
 		own.end(r)
-		s.post(protocol.Published{Push: p, Err: err})
+		s.published(p, topic, err)
 	})
+}
+
+// published reports the result of a push, behind the broadcast that it has caused.
+func (s *Session) published(p *protocol.Push, topic string, err error) {
+	s.expedite(topic)
+	s.post(protocol.Published{Push: p, Err: err})
 }
 
 // read reads a history, in a span of its own if the join is traced. The reads of several joins

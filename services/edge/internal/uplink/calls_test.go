@@ -135,9 +135,6 @@ func (nowhere) Deliver(channel.Broadcast) int                      { return 0 }
 func (nowhere) Interrupt(func(topic string) bool, time.Time, bool) {}
 func (nowhere) Fail(func(topic string) bool)                       {}
 func (nowhere) AwaitRoom(string) bool                              { return false }
-func (nowhere) Backlogged(string) bool                             { return false }
-func (nowhere) AfterDeliveries(_ string, done func())              { done() }
-func (nowhere) AfterAllDeliveries(_ time.Time, done func())        { done() }
 func (nowhere) Doubt()                                             {}
 
 func TestCallsEndWithTheirStream(t *testing.T) {

@@ -109,7 +109,6 @@ type gap struct {
 type publishResult struct {
 	done        func(error)
 	err         error
-	topic       string
 	publishedUs uint64 // time of the publish, see [meshv1.Broadcast]
 }
 
@@ -120,8 +119,7 @@ type joinResult struct {
 }
 
 func (fx *effects) complete(p *publish, err error) {
-	b := &p.broadcast
-	fx.answered = append(fx.answered, publishResult{p.done, err, b.GetTopic(), b.GetPublishedUs()})
+	fx.answered = append(fx.answered, publishResult{p.done, err, p.broadcast.GetPublishedUs()})
 }
 
 func (fx *effects) confirm(topic string, err error) {

@@ -36,7 +36,7 @@
 //
 // A router sends the delivery of a publish before its acknowledgement. [Uplink.FlushUntil] gives the same order to
 // broadcasts that a router has published for a handler. The hub can keep the deliveries of a large topic in a backlog.
-// The results of that topic's publishes then wait behind them, as do fences.
+// Fences do not wait for it, because later messages stay behind it, and later subscribers receive nothing from it.
 //
 // # Lost messages
 //

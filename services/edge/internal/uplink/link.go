@@ -233,7 +233,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		c.handleInterestAck(r.stream, ack, &r.fx)
 	}
 	if n := m.GetFence(); n != 0 {
-		r.link.local.AfterAllDeliveries(time.Time{}, func() { r.stream.push(item{fenced: n, size: fixedSize}) })
+		r.stream.push(item{fenced: n, size: fixedSize})
 	}
 
 	for _, call := range m.GetCalls() {

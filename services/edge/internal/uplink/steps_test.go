@@ -13,13 +13,12 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// busyHub is a hub whose work takes time, and whose topic "large" has a backlog until the test ends it.
+// busyHub is a hub whose work takes time.
 type busyHub struct {
 	three
 
-	loops   proc.Loops
-	stuck   error // what the watchdog has reported
-	waiting []func()
+	loops proc.Loops
+	stuck error // what the watchdog has reported
 }
 
 func (h *busyHub) work() {
@@ -34,10 +33,6 @@ func (h *busyHub) Confirm(string, error)         { h.work() }
 
 func (*busyHub) Fail(func(string) bool)                       { time.Sleep(time.Minute) } // virtual time
 func (*busyHub) Interrupt(func(string) bool, time.Time, bool) { time.Sleep(time.Minute) } // virtual time
-
-func (*busyHub) Backlogged(topic string) bool                  { return topic == "large" }
-func (h *busyHub) AfterDeliveries(_ string, done func())       { h.waiting = append(h.waiting, done) }
-func (h *busyHub) AfterAllDeliveries(_ time.Time, done func()) { h.waiting = append(h.waiting, done) }
 
 // watched begins a stream to the only router.
 func (h *busyHub) watched(t *testing.T, u *Uplink) (r *receiver, receive func(*meshv1.AttachResponse)) {
@@ -85,29 +80,6 @@ func TestLongBatchDoesNotFailTheHealthCheck(t *testing.T) {
 				t.Errorf("after %s of work, the watchdog reports %v, want %s and nothing", took, h.stuck, want)
 			}
 		})
-	}
-}
-
-func TestResultsAndFencesFollowABacklog(t *testing.T) {
-	u, _ := traced(t, 0)
-	h := &busyHub{}
-	r, receive := h.watched(t, u)
-	var results []string
-	for _, topic := range []string{"large", "small"} {
-		u.Publish(channel.Broadcast{Topic: topic}, func(error) { results = append(results, topic) })
-	}
-	fenced := func() uint64 { return r.stream.pack(r.stream.out.Take(nil)).GetFenced() }
-
-	receive(&meshv1.AttachResponse{Acks: []*meshv1.PublishAck{{Seq: 1}, {Seq: 2}}, Fence: 5})
-	if got := fenced(); got != 0 || !slices.Equal(results, []string{"small"}) {
-		t.Errorf("during the backlog, got the fence %d and results of %q, want only the small topic", got, results)
-	}
-
-	for _, done := range h.waiting {
-		done()
-	}
-	if got := fenced(); got != 5 || !slices.Equal(results, []string{"small", "large"}) {
-		t.Errorf("after the backlog, got the fence %d and results of %q, want 5 and both topics", got, results)
 	}
 }
 

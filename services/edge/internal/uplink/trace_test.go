@@ -22,10 +22,7 @@ func (*three) Fail(func(topic string) bool) {}
 func (*three) Interrupt(func(topic string) bool, time.Time, bool) {}
 func (*three) Doubt()                                             {}
 
-func (*three) AwaitRoom(string) bool                       { return false }
-func (*three) Backlogged(string) bool                      { return false }
-func (*three) AfterDeliveries(_ string, done func())       { done() }
-func (*three) AfterAllDeliveries(_ time.Time, done func()) { done() }
+func (*three) AwaitRoom(string) bool { return false }
 
 func (h *three) Deliver(b channel.Broadcast) int {
 	h.got = append(h.got, b)

@@ -101,12 +101,6 @@ type Local interface {
 	// AwaitRoom waits for progress if too many broadcasts of a topic have yet to reach their subscribers, and reports
 	// whether it did.
 	AwaitRoom(topic string) (waited bool)
-	// Backlogged reports whether any broadcast of a topic has yet to reach its subscribers.
-	Backlogged(topic string) bool
-	// AfterDeliveries calls done when the broadcasts of a topic so far have reached them.
-	AfterDeliveries(topic string, done func())
-	// AfterAllDeliveries does that for all topics with a broadcast since a time.
-	AfterAllDeliveries(since time.Time, done func())
 	// Fail ends the subscriptions of all matching topics, because their owner is unreachable.
 	Fail(match func(topic string) bool)
 	// Interrupt reports that messages of all matching topics may be lost, although later ones arrive.
@@ -151,8 +145,8 @@ func (u *Uplink) Unsubscribe(topic string) { u.core.unsubscribe(topic) }
 
 // Publish sends b to the owner of its topic. done is called once. Its error is nil if
 // the owner has accepted b, and [channel.ErrUnavailable] or [channel.ErrOverloaded] if
-// subscribers may not receive b. The result is known at the latest after [OwnerTimeout] and
-// one [SweepInterval], and follows the broadcasts of its topic that the edge has received by then.
+// subscribers may not receive b. done is called at the latest after [OwnerTimeout] and
+// one [SweepInterval].
 func (u *Uplink) Publish(b channel.Broadcast, done func(error)) {
 	u.counters.published.Add(1)
 	if err := u.core.publish(b, done); err != nil {
@@ -263,10 +257,9 @@ const missedMessages = "The edge may have missed messages, so clients of topics 
 
 // apply applies and clears fx. The core's lock must not be held. watch is the loop of the caller, or nil.
 func (u *Uplink) apply(fx *effects, local Local, watch *proc.Loop) {
-	for i := range fx.answered {
-		result := &fx.answered[i]
+	for _, result := range fx.answered {
 		u.counters.recordPublish(result.err, result.publishedUs)
-		result.report(local)
+		result.done(result.err)
 	}
 	for _, done := range fx.flushed {
 		done()
@@ -317,17 +310,6 @@ func (u *Uplink) apply(fx *effects, local Local, watch *proc.Loop) {
 	fx.gaps = nil
 	fx.doubt = false
 	fx.doubtUpTo = time.Time{}
-}
-
-// report passes the result on behind the deliveries of its topic, so that a client receives its own broadcast first.
-func (r *publishResult) report(local Local) {
-	if !local.Backlogged(r.topic) {
-		r.done(r.err)
-		return
-	}
-
-	done, err := r.done, r.err
-	local.AfterDeliveries(r.topic, func() { done(err) })
 }
 
 // overrides returns what the edge knows of the operators' decisions, or nil.
