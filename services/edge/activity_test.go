@@ -31,7 +31,7 @@ func TestClosedConnectionsByReason(t *testing.T) {
 	}
 	closing(t, kicked)
 	eventually(t, "one connection is closed", func() bool { return len(e.activity().GetClosed()) > 0 })
-	want := &fleetv1.Activity{Closed: []*fleetv1.ReasonCount{{Reason: "kicked", Count: 1}}}
+	want := &fleetv1.Activity{Closed: []*fleetv1.ReasonCount{{Reason: "kicked", Count: 1}}, RejectedJoiners: new(uint64)}
 	if got := e.activity(); !proto.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
