@@ -20,7 +20,7 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 	}
 
 	// An edge whose reports keep breaking off must not delay the topics forever.
-	if !e.complete && !e.repeats {
+	if l.takeover && !e.complete && !e.repeats && continuesReport(c) {
 		l.heard = now
 	}
 
@@ -58,8 +58,8 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 		}
 		s = &share{edge: e}
 		t.shares[e], e.shares[t] = s, s
-		if synced := now.Add(SyncTimeout); !t.synced && synced.Before(t.deadline) {
-			l.setDeadline(t, synced) // an edge joins the topic: do not wait for releases any longer
+		if synced := now.Add(SyncTimeout); e.complete && !t.synced && synced.Before(t.deadline) {
+			l.setDeadline(t, synced) // a client joins the topic: do not wait for releases any longer
 		}
 	}
 	s.round = e.round
@@ -73,6 +73,11 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 	if c.GetWatch() != 0 && !c.GetUnwatch() {
 		l.watch(t, s, c, now)
 	}
+}
+
+// continuesReport reports whether c can be part of a report, and is not just one client that joins, changes or leaves.
+func continuesReport(c *meshv1.TrackChange) bool {
+	return c.GetWatch() != 0 || c.GetRelease() || len(c.GetPut()) > 1
 }
 
 // take applies a change to the presences of an edge.
@@ -171,7 +176,8 @@ func (l *Store) release(t *topic, s *share, now time.Time) {
 
 // continueRelease does as much of a release as the step allows.
 func (l *Store) continueRelease(t *topic, s *share, now time.Time) (done bool) {
-	l.startSync(t, now, ReleaseTime)
+	l.startSync(t, now)
+	l.setDeadline(t, now.Add(ReleaseTime))
 	l.dropSome(t, s, allRounds)
 	if s.entries > 0 {
 		return false

@@ -24,8 +24,9 @@
 // When the set of instances changes, each edge reports its presences to the new owners of
 // its topics, and releases them at the previous owners. A release causes no updates.
 //
-// A topic is synced when all edges have reported everything under the same view, or no
-// report has arrived for [SyncTimeout]. Until then, the store sends no updates for it.
+// A topic is synced when all edges have reported everything under the same view, or after
+// [SyncTimeout]. In a takeover, which follows a start, a new view or the return of several
+// edges, that time counts from the last part of a report. Until then, the topic has no updates.
 // Then each edge receives the complete state, and compares it with its replica. If an edge
 // releases a topic, the topic must be synced again, because some presences may be missing.
 //

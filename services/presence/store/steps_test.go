@@ -324,28 +324,128 @@ func watchOneTopic(tb testing.TB, m *testkit.Meter, size int) {
 	in.want("presences", int(received), size)
 }
 
-func TestSlowReportKeepsListsAndQueriesWaiting(t *testing.T) {
-	w, e := newWorld(t, 1)
+// restarted returns a new store, to which a has reported everything, and b nothing yet.
+func restarted(t *testing.T) (w *world, a, b *edge) {
+	t.Helper()
+	w, _ = newWorld(t, 0)
+	a = w.attach("a", 1)
+	a.announced(7)
+	return w, a, w.attach("b", 1)
+}
+
+// reportsSlowly sends a part of a report that takes longer than all timeouts.
+func (e *edge) reportsSlowly() {
+	for i := range 20 {
+		e.reports(&meshv1.TrackChange{Topic: "other:" + strconv.Itoa(i), Watch: 1})
+		e.world.pass(store.SyncTimeout / 2)
+	}
+}
+
+func (w *world) wantOnlineError(want error) {
+	w.t.Helper()
+	if _, err := w.Online([]string{"bob"}, w.now); !errors.Is(err, want) {
+		w.t.Errorf("Online returns %v, want %v", err, want)
+	}
+}
+
+func TestSlowReportInATakeoverKeepsListsAndQueriesWaiting(t *testing.T) {
+	for name, begin := range map[string]func(*testing.T) (*world, *edge, *edge){
+		"restart": restarted,
+		"new view": func(t *testing.T) (*world, *edge, *edge) {
+			t.Helper()
+			w, e := newWorld(t, 2)
+			w.Announcing(e[1].at, w.now)
+			return w, e[0], e[1]
+		},
+		"two edges return": func(t *testing.T) (*world, *edge, *edge) {
+			t.Helper()
+			w, _ := newWorld(t, 1)
+			b, c := w.attach("b", 1), w.attach("c", 1)
+			b.announced(7)
+			return w, b, c
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, quick, slow := begin(t)
+			quick.reports(watch(1, "a1:ann"))
+			slow.reportsSlowly()
+			quick.receives()
+			w.wantOnlineError(store.ErrNotSynced)
+
+			slow.reports(watch(1, "b1:bob"))
+			slow.announced(7)
+			quick.receives("state +b1:bob")
+		})
+	}
+}
+
+func TestSlowReportWithoutATakeoverDelaysNothing(t *testing.T) {
+	w, e := newWorld(t, 2)
+	e[1].detach()
 	a, b := e[0], w.attach("b", 1)
 	a.reports(watch(1, "a1:ann"))
-	for i := range 20 {
-		b.reports(&meshv1.TrackChange{Topic: "other:" + strconv.Itoa(i), Watch: 1})
-		w.pass(store.SyncTimeout / 2)
+	b.reportsSlowly()
+
+	a.receives("state")
+	w.wantOnlineError(nil)
+}
+
+func TestJoinsAndLeavesDoNotProlongATakeover(t *testing.T) {
+	w, a, b := restarted(t)
+	a.reports(watch(1))
+	b.reports(watch(1))
+	for range 3 {
+		b.reports(put("b1:bob"))
+		b.reports(&meshv1.TrackChange{Gone: []string{"b1"}})
+		w.pass(store.SyncTimeout / 3)
 	}
 
-	a.receives()
-	if _, err := w.Online([]string{"bob"}, w.now); !errors.Is(err, store.ErrNotSynced) {
-		t.Errorf("Online returns %v, want ErrNotSynced", err)
-	}
+	a.receives("state")
+	w.wantOnlineError(nil)
+}
 
+func TestReleaseInATakeoverWaitsForTheOtherEdges(t *testing.T) {
+	w, a, b := restarted(t)
+	c := w.attach("c", 1)
+	a.reports(watch(1, "a1:ann"))
 	b.reports(watch(1, "b1:bob"))
+	c.reportsSlowly()
+
+	w.Announcing(a.at, w.now)
+	a.reports(&meshv1.TrackChange{Release: true})
+	a.announced(8)
+	c.reports(watch(1, "c1:cid")) // still under the first view
 	b.announced(7)
-	a.receives("state +b1:bob")
+	c.announced(7)
+	w.pass(store.ReleaseTime - store.TickInterval)
+	if _, _, err := w.Count("room", w.now); !errors.Is(err, store.ErrNotSynced) {
+		t.Errorf("Count returns %v, want ErrNotSynced", err)
+	}
+
+	b.receives()
+	w.pass(store.TickInterval)
+	b.receives("state +c1:cid")
+}
+
+func TestEdgeThatReturnsDuringItsRemovalKeepsItsUsers(t *testing.T) {
+	const users = 60_000
+	in := settled(t, &testkit.Meter{}, users, 20)
+	e := in.edges[0]
+	in.step(func() { in.Detach(e.at, e, in.now) })
+	in.now = in.now.Add(store.ReturnTime)
+	in.tickIfDue()
+	if !in.Behind() {
+		t.Fatal("the removal took only one step")
+	}
+
+	in.report(0, e)
+	in.finish()
+	in.want("presences", in.Stats().Presences, users)
+	in.want("refused presences", int(in.Stats().Refused[store.RefusedMalformed]), 0) //nolint:gosec // small
 }
 
 func TestEdgeThatNeverCompletesItsReportDelaysNoTopicForever(t *testing.T) {
-	w, e := newWorld(t, 1)
-	a, b := e[0], w.attach("b", 1)
+	w, a, b := restarted(t)
 	a.reports(watch(1))
 	for range 3 {
 		b.reports(watch(1, "b1:bob"))

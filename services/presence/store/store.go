@@ -62,6 +62,7 @@ type Store struct {
 	remote   Sites                       // nil if there is only one site
 	online   map[string]int              // presences of each verified key in all topics
 	detached map[*Edge]struct{}          // edges without a stream
+	removed  map[process]*Edge           // edges whose presences a task is still removing
 	unsynced ordered.Index[int64, topic] // topics that are not synced, by their deadline
 	counting map[*topic]struct{}         // topics with a pending count
 	fitting  map[*topic]time.Time        // counted topics within their limit, and since when
@@ -69,10 +70,11 @@ type Store struct {
 	tasks    stepwise.Tasks
 	budget   stepwise.Budget // what is left of the step that [Store.Awake] has begun
 	agreed   bool            // all edges have reported everything under the same view
+	takeover bool            // until they have, a report may bring users whom other edges already show
 	differs  time.Time       // time when agreed became false
 	fresh    time.Time       // until then, some edges may not have attached yet
 	now      time.Time       // for the tasks that run
-	heard    time.Time       // when a part of an edge's report last arrived
+	heard    time.Time       // when a part of a report last arrived in a takeover
 	called   time.Time       // last call of [Store.Awake]
 	stats    Stats
 }
@@ -94,6 +96,12 @@ type Edge struct {
 	view        uint64            // hash of its view of the presence instances
 	entries     int               // number of presences in all topics
 	shares      map[*topic]*share // by topic
+}
+
+// process identifies an [Edge].
+type process struct {
+	id          string
+	incarnation uint64
 }
 
 // share is the state of an edge in a topic with its presences or its watch. The topic and the edge both refer to it.
@@ -121,7 +129,7 @@ func (s *share) follows() bool { return s.current && s.watches() }
 func New(limits Limits, now time.Time) *Store {
 	return &Store{
 		limits: limits, topics: map[string]*topic{}, edges: map[string]*Edge{}, sites: map[string]*Edge{},
-		online:   map[string]int{},
+		online: map[string]int{}, removed: map[process]*Edge{},
 		detached: map[*Edge]struct{}{}, counting: map[*topic]struct{}{},
 		fitting: map[*topic]time.Time{},
 		agreed:  true, fresh: now.Add(SyncTimeout), called: now, budget: stepwise.Step,
@@ -159,8 +167,7 @@ func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *E
 		l.fresh = now.Add(SyncTimeout)
 	}
 	if e == nil {
-		e = &Edge{id: id, incarnation: incarnation, swept: 1, released: 1, shares: map[*topic]*share{}}
-		l.edges[id] = e
+		e = l.admit(process{id, incarnation})
 	} else if e.port != nil {
 		replaced = e.port
 		e.repeats = !e.complete
@@ -171,6 +178,19 @@ func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *E
 	e.round++
 	l.agree(now)
 	return e, replaced, nil
+}
+
+// admit adds an edge. One that returns during its removal continues, because its remaining presences have the refs
+// that it will report again.
+func (l *Store) admit(p process) *Edge {
+	e := l.removed[p]
+	if e == nil {
+		e = &Edge{id: p.id, incarnation: p.incarnation, swept: 1, released: 1, shares: map[*topic]*share{}}
+	}
+
+	delete(l.removed, p)
+	l.edges[p.id] = e
+	return e
 }
 
 // Detach ends the stream of port, unless a later stream has replaced it.
@@ -190,7 +210,7 @@ func (l *Store) Current(e *Edge, port Port) bool { return e.port == port && l.ed
 
 // Announcing is called when the edge starts to report its topics under another view.
 func (l *Store) Announcing(e *Edge, now time.Time) {
-	e.complete = false
+	e.complete, l.takeover = false, true
 	l.agree(now)
 }
 
@@ -201,6 +221,7 @@ func (l *Store) Announcing(e *Edge, now time.Time) {
 func (l *Store) Announced(e *Edge, view uint64, now time.Time) {
 	if view != e.view {
 		e.released = e.round
+		l.takeover = l.takeover || e.view != 0 // the view has changed while it had no stream
 	}
 	l.sweep(e)
 
@@ -241,6 +262,15 @@ func (l *Store) remove(e *Edge) {
 	e.port = nil
 	e.round++ // makes all its presences outdated
 	l.sweep(e)
+
+	p, round := process{e.id, e.incarnation}, e.round
+	l.removed[p] = e
+	l.tasks.Add(func(*stepwise.Budget) bool {
+		if e.round == round { // it has not returned
+			delete(l.removed, p)
+		}
+		return true
+	})
 }
 
 // leave removes an edge without presences from a topic.
@@ -257,13 +287,21 @@ func (l *Store) leave(t *topic, s *share) {
 // topics are synced, in this step or the next ones.
 func (l *Store) agree(now time.Time) {
 	agreed := len(l.detached) == 0
+	reporting := 0
 	var first *Edge
 	for _, e := range l.edges {
 		if first == nil {
 			first = e
 		}
 		agreed = agreed && e.complete && e.view == first.view
+		if e.port != nil && !e.complete {
+			reporting++
+		}
 	}
+
+	// One edge that attaches to a running instance is no takeover: the others show only those of its users that the
+	// store has. Two such edges may still show each other's.
+	l.takeover = !agreed && (l.takeover || now.Before(l.fresh) || reporting > 1)
 
 	if l.agreed && !agreed {
 		l.differs = now

@@ -16,20 +16,20 @@ func (l *Store) begin(t *topic, now time.Time) {
 		return
 	}
 
-	l.startSync(t, now, SyncTimeout)
+	l.startSync(t, now)
 	if all {
 		l.markSynced(t, now)
 	}
 }
 
 // startSync marks a topic as not synced until all edges have reported their presences.
-func (l *Store) startSync(t *topic, now time.Time, timeout time.Duration) {
+func (l *Store) startSync(t *topic, now time.Time) {
 	if !t.synced && !t.deadline.IsZero() {
 		return // already waiting
 	}
 
 	t.synced, t.since = false, now
-	l.setDeadline(t, now.Add(timeout))
+	l.setDeadline(t, now.Add(SyncTimeout))
 	delete(l.counting, t)
 }
 
@@ -83,8 +83,8 @@ func (l *Store) firstUnsynced() *topic {
 	return nil
 }
 
-// receivesReports reports whether the report of an edge is still arriving. A state would then lack its users, whom the
-// other edges would show as gone.
+// receivesReports reports whether the report of an edge is still arriving in a takeover. A state would then lack its
+// users, whom the other edges would show as gone.
 func (l *Store) receivesReports(now time.Time) bool {
 	return !l.agreed && now.Sub(l.heard) < SyncTimeout
 }
