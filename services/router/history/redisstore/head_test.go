@@ -36,3 +36,31 @@ func TestReadOfTheHeadSharesACallOfLast(t *testing.T) {
 		})
 	}
 }
+
+func TestReadOfTheHeadDoesNotQueueBehindPublishes(t *testing.T) {
+	const slow = callTimeout * 9 / 10
+	for name, topics := range map[string][]string{
+		"of its topic":    {"t", "t", "t"},
+		"of other topics": topicsOn("a", overlapCalls),
+	} {
+		stage{}.play(t, name, func(t *testing.T, s *scene) {
+			s.write("t")
+			s.setFault(func(c *received) {
+				if c.kind == "append" || c.kind == "last" {
+					c.delay = slow
+				}
+			})
+			for _, topic := range topics {
+				s.publish(topic)
+			}
+			s.until(1.3)
+			s.store.Last("t", noShort, func(channel.Position, error) {})
+
+			// The read may share its connection with the one append that Redis is executing.
+			if o := <-s.read("t"); o.err != nil || o.took > slow {
+				t.Errorf("got %v after %v, want a head within %v", o.err, o.took, slow)
+			}
+			s.until(5)
+		})
+	}
+}

@@ -142,18 +142,18 @@ func (qs *queues) add(c *queuedCall) {
 	}
 }
 
-// pendingHead returns the newest ordered call of a topic if it only asks for the head, and otherwise nil. The caller
+// pendingHead returns the only ordered call of a topic if it just asks for the head, and otherwise nil. The caller
 // may read its result once the channel is closed.
 func (qs *queues) pendingHead(topic string) (*scriptCall, <-chan struct{}) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 
 	calls := qs.topics[topic]
-	if len(calls) == 0 || !calls[len(calls)-1].onlyHead {
+	if len(calls) != 1 || !calls[0].onlyHead {
 		return nil, nil
 	}
 
-	c := calls[len(calls)-1]
+	c := calls[0]
 	if c.finished == nil {
 		c.finished = make(chan struct{})
 	}

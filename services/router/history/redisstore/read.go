@@ -88,17 +88,14 @@ func covers(earlier, head channel.Position, req *meshv1.ReadHistoryRequest) bool
 func (s *Store) read(
 	ctx context.Context, topic string, limits namespace.History, req *meshv1.ReadHistoryRequest,
 ) (c *scriptCall, before knownHead, err error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-
-	// The first join of a topic asks for the head twice, through Last and through this read. No append of this store
-	// can be acknowledged before that call has finished, so its result serves both.
 	if req.GetEpoch() == 0 && req.GetLatest() == 0 {
-		last, finished := s.queues.pendingHead(topic)
-		if last != nil && wait.For(ctx, finished) && last.err == nil {
+		if last := s.sharedHead(ctx, topic); last != nil {
 			return last, last.knownHead, nil
 		}
 	}
+
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
 
 	values := packed{}.text(strconv.FormatUint(req.GetEpoch(), 10))
 	values = values.number(int64(min(req.GetOffset(), math.MaxInt64)))
@@ -138,6 +135,23 @@ func (s *Store) read(
 			return end, knownHead{}, end.err
 		}
 	}
+}
+
+// sharedHead returns the result of a running call of [Store.Last], or nil. The first join of a topic asks for the head
+// twice, through Last and through a read. No append of this store can be acknowledged before that call has finished, so
+// its result serves both.
+func (s *Store) sharedHead(ctx context.Context, topic string) *scriptCall {
+	last, finished := s.queues.pendingHead(topic)
+	if last == nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, shareTime)
+	defer cancel()
+	if !wait.For(ctx, finished) || last.err != nil {
+		return nil
+	}
+	return last
 }
 
 // await starts a call, and reports whether it is done before ctx ends. If not, the call continues in the background,

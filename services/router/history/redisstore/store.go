@@ -45,6 +45,8 @@ const (
 	callTimeout = redis.CallTimeout
 	// readTimeout is the maximum time of a read.
 	readTimeout = 2 * callTimeout
+	// shareTime is the maximum time for which a read waits for a call of [Store.Last], which queues behind publishes.
+	shareTime = 20 * time.Millisecond
 	// maxWait is the maximum time for which a publish waits behind others while Redis responds.
 	maxWait = 3 * callTimeout
 	// firstConnectTime is the maximum time for which a call waits for the first attempt to connect.
