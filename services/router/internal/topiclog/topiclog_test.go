@@ -138,6 +138,25 @@ func TestHandOverNeedsProofFromOtherSites(t *testing.T) {
 	}
 }
 
+func TestGapOfTheNewOwnerEndsTheLogsOfThatHandOver(t *testing.T) {
+	forgetful := proof{complete: true, adopts: true}
+	f := newFleet(Config{Limits: all, Sites: forgetful}, Config{Limits: all, Sites: forgetful})
+	at := f.routers[0].publish("t", "a", 0)
+	other := f.routers[0].publish("other", "a", 0)
+	owner := f.moveTo(1)
+	owner.Interrupt(ring.Group("t"))
+	f.run(time.Second)
+	equal(t, "the group with the gap", owner.after("t", at), "lost")
+	equal(t, "another group", owner.after("other", other), "b")
+
+	at = owner.publish("t", "b", 0)
+	f.moveTo(0)
+	f.run(time.Second)
+	f.moveTo(1)
+	f.run(time.Second)
+	equal(t, "a later hand-over", owner.after("t", at), "")
+}
+
 func TestInterruptionBeginsLogsOnlyForSubscribers(t *testing.T) {
 	f := newFleet(Config{Limits: all})
 	r := f.routers[0]

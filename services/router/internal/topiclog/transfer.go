@@ -53,6 +53,9 @@ type Transfer struct {
 	// cursorEnds was the value of memory.cursorEnds when this router began to wait for logs. If they differ,
 	// [Logs.Doubt] was called since, and each log that arrives needs a new epoch.
 	cursorEnds uint32
+	// interrupted has the groups that have had a gap since then. [Sites] remembers a gap only for some seconds, and a
+	// transfer can take longer.
+	interrupted [ring.Groups]bool
 }
 
 func newTransfer(c *Config, m *memory, h *heads, b *bypass, s *split) *Transfer {
@@ -81,8 +84,17 @@ func (t *Transfer) begin() {
 
 	if t.in.converged {
 		t.cursorEnds = t.memory.cursorEnds
+		clear(t.interrupted[:])
 	}
 	t.in.begin(now)
+}
+
+// interrupt ends the logs of a group that are on their way, in both directions.
+func (t *Transfer) interrupt(group int) {
+	t.out.clear(group)
+	if t.config.Owners.Ring.Has(t.config.Owners.Self) { // a router that is still joining has missed nothing of its own
+		t.interrupted[group] = true
+	}
 }
 
 // awaits reports whether the log of a topic may still arrive.
@@ -162,7 +174,7 @@ func (t *Transfer) adopt(topic string, log *history.Log) {
 		return
 	}
 	recent, ok := t.config.Sites.Adopt(topic)
-	if !ok {
+	if !ok || t.interrupted[group] {
 		t.memory.Break(topic, limits)
 		return
 	}
