@@ -72,7 +72,8 @@ func (v *evidence) note(s snapshot) {
 
 	source, target := v.count(v.from), v.count(v.to)
 	if target.fresh.accepted == 0 { // the first reports can still have the clients of a skein verify that has just ended
-		v.testers, v.testChannels, v.mostOpen, v.mostChannels = target.open, target.channels, 0, 0
+		v.testers, v.testChannels = target.open, target.channels
+		v.mostOpen, v.mostChannels = 0, 0
 	}
 	v.mostOpen, v.mostChannels = max(v.mostOpen, target.open), max(v.mostChannels, target.channels)
 

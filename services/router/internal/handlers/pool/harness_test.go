@@ -9,7 +9,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
-	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -173,7 +173,7 @@ type app struct {
 func (w *world) serve(a *app) {
 	type number struct{}
 	server := &http.Server{
-		ErrorLog: log.New(io.Discard, "", 0),
+		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 		Handler: http.HandlerFunc(func(response http.ResponseWriter, r *http.Request) {
 			time.Sleep(a.work) // virtual time
 			if a.keepAlive != "" {
