@@ -76,7 +76,7 @@ type Sockets struct {
 
 	ProxyProtocol
 	admit.RefusalThrottle `reload:"true"`
-	HandlerWaitBytes      conf.Size     `conf:"handler-wait-bytes" reload:"true" usage:"memory for the handler calls of one namespace: this much for those at routers, of which each counts as at least 8 KiB, and as much for a queue; further calls fail"`
+	HandlerWaitBytes      conf.Size     `conf:"handler-wait-bytes" reload:"true" usage:"memory for the handler calls of one namespace: this much for those at routers, of which each counts as at least 32 KiB, and as much for a queue; further calls fail"`
 	ReplayBytes           conf.Size     `conf:"replay-bytes" reload:"true" usage:"memory for missed messages that wait for slow clients, in all sockets together; above it, Skein reads them again when the client has room. 0 uses the default"`
 	TokenGrace            time.Duration `conf:"token-grace" reload:"true" usage:"time for a client to push a new token after its token expired; then the connection and the channels that need the token are closed"`
 	TokenVolatileClaims   []string      `conf:"token-volatile-claims" reload:"true" usage:"claims that may change in a renewed token without a new decision of the join or connect handler, beside exp, iat, nbf and jti; list those that your identity provider changes with every token, such as fva, if no handler uses them"`

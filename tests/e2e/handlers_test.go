@@ -80,7 +80,7 @@ func TestFailingHandlersDoNotAffectOthers(t *testing.T) {
 	f := startHandled(t, map[string]string{
 		"slow": serveHandler(t, anyPort, stuck{}), "garbage": serveHandler(t, anyPort, &garbled{}), "down": down,
 		"good": serveHandler(t, anyPort, newHealthy()),
-	}, "--handler-wait-bytes", fmt.Sprint(pushedTopics/2*8, "KiB"))
+	}, "--handler-wait-bytes", fmt.Sprint(pushedTopics/2*32, "KiB"))
 	e := f.edges[0]
 	var slow, garbage, refused []*failingClient
 	for _, n := range []string{"1", "2", "3"} {

@@ -159,10 +159,11 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 // Follow makes c read its configuration from a value that can be replaced. Call it before the first call.
 func (c *Callout) Follow(cfg live.Value[Config]) { c.cfg = cfg }
 
-// callMemory is the size of a small call that has left the queue, with its goroutine at the router, in bytes.
-const callMemory = 8 << 10
+// callMemory is the share of [Config.WaitBytes] for each call that has left the queue, in bytes. It is four times
+// what a router charges for a small call, because several edges share the queue of that router.
+const callMemory = 32 << 10
 
-// callLimits passes on as many calls as fit into the memory. The others wait here, where they need far less of it.
+// callLimits passes on as many calls as have a share of the memory. The others wait here, where they need far less.
 func (c *Callout) callLimits() (calls, room int) {
 	room = c.cfg().WaitBytes
 	return max(room/callMemory, 1), room

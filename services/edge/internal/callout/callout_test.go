@@ -243,17 +243,19 @@ func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 	})
 }
 
-func TestABurstPassesAtOnceIfItFitsIntoTheMemory(t *testing.T) {
+func TestABurstWaitsAtTheEdgeExceptFor512Calls(t *testing.T) {
 	inWorld(t, defaults(), func(t *testing.T, w *world) {
 		w.serve("a", &router{before: func(context.Context, string) error {
 			time.Sleep(time.Second) // virtual time
 			return nil
 		}})
-		var last <-chan result[protocol.PushResponse]
-		for range DefaultWaitBytes / callMemory {
-			last = w.push(room("room:*"), "room:1", "e")
+		var burst []<-chan result[protocol.PushResponse]
+		for range 1024 {
+			burst = append(burst, w.push(room("room:*"), "room:1", "e"))
 		}
-		expect(t, last, nil, time.Second)
+		for i, came := range burst {
+			expect(t, came, nil, time.Duration(1+i/512)*time.Second)
+		}
 	})
 }
 

@@ -14,8 +14,7 @@ import (
 // their network together, and no client waits for them. So their queue is longer than that
 // of joins and pushes, and they leave most of the backend to these.
 const (
-	leaveShare    = 16 // divides the calls in progress
-	leaveRoom     = 4  // multiplies [Config.WaitBytes]
+	leaveShare    = 4  // divides the calls in progress, and multiplies [Config.WaitBytes]
 	minLeaveCalls = 16 // concurrent calls
 	maxLeaveWait  = 5 * time.Minute
 	leavePause    = 200 * time.Millisecond // before a call is repeated
@@ -25,7 +24,7 @@ const (
 func (c *Callout) newLeavePool() *pool {
 	return &pool{unfinished: &c.unfinished, closed: c.closed, limits: func() (int, int) {
 		calls, room := c.callLimits()
-		return max(calls/leaveShare, minLeaveCalls), room * leaveRoom
+		return max(calls/leaveShare, minLeaveCalls), room * leaveShare
 	}}
 }
 
