@@ -43,8 +43,9 @@ func (l Limits) Validate() error {
 	return p.Err()
 }
 
-// FinishTime is the time for which the messages of a closed socket are still handled.
-const FinishTime = 30 * time.Second
+// FinishTime is the time for which the messages of a closed socket are still handled. They can spend a minute of
+// it behind a push that has timed out.
+const FinishTime = 90 * time.Second
 
 // intake is the state of the backpressure on a client.
 //

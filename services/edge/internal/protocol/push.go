@@ -26,15 +26,16 @@ const (
 // counts as pending until [Push.finish], and waits in one of two ways:
 //
 //   - A relayed push without a key counts in the relays of its channel. Later pushes do not wait for it.
-//   - A push that has a key, goes to a handler or carries a token is the work.push of its channel. It blocks the queue.
+//   - A push that has a key or goes to a handler is the work.push of its channel. It blocks the queue.
+//
+// A push with a token waits as a [renewal] instead.
 type Push struct {
 	channel    *Channel
 	ref, topic phx.Term
-	quiet      bool     // the client wants no reply
-	keyed      bool     // the client repeats the push until it has a result
-	size       int32    // These bytes count towards the limit of waiting messages.
-	call       *call    // nil unless a handler decides
-	renewal    *renewal // nil unless the push waits for the check of a token
+	quiet      bool  // the client wants no reply
+	keyed      bool  // the client repeats the push until it has a result
+	size       int32 // These bytes count towards the limit of waiting messages.
+	call       *call // nil unless a handler decides
 }
 
 // Span returns the span of a push to a handler, and otherwise nil.

@@ -54,21 +54,14 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change prese
 }
 
 // keepsWaiting reports whether the edge asks the router again for a push that waits for a slow call of its channel or
-// its key. Later pushes would wait for the same call, but a join, a leave or a new token goes first.
+// its key. The push gives way to a client that waits for its next join or its move, and with a key also to a leave.
 func (p *Push) keepsWaiting(s *step, err error) bool {
-	if !errors.Is(err, pushkey.ErrPending) {
+	if !errors.Is(err, pushkey.ErrPending) || p.channel.phase == ended {
 		return false
 	}
 
-	c := p.channel
-	goesFirst := func(m message) bool {
-		if !isPush(m) {
-			return true
-		}
-		kind := s.dialect(c.ns).Push(c.ns, c.options(), eventOf(m.Message), m.Message).Kind
-		return kind == RenewsToken || kind == ReplacesToken
-	}
-	return c.phase.takesPushes() && !s.moving && !slices.ContainsFunc(c.waiting(), goesFirst)
+	goesFirst := func(m message) bool { return isJoin(m) || p.keyed && !isPush(m) }
+	return s.closed || !s.moving && !slices.ContainsFunc(p.channel.waiting(), goesFirst)
 }
 
 const errTooLarge = rights.Error("message is too large for the handler")
@@ -79,6 +72,7 @@ func (e PushReplied) apply(s *step) {
 	switch {
 	case p.keepsWaiting(s, e.Err):
 		s.do(p.call.retry)
+		p.channel.renewEarly(s)
 	case errors.Is(e.Err, limits.ErrHandler): // the handler has not run, so the channel can go on
 		p.refuse(s, PushFailed, errTooLarge)
 		p.endCall(s, PushFailed, errors.Join(errTooLarge, limits.ErrHandler))

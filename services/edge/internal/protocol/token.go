@@ -155,10 +155,29 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 	case !s.Tokens:
 		n.handleVerified(s, nil, grant.ErrUnchecked)
 	default:
-		p.renewal = n
-		c.ensureWork().push = p
+		c.ensureWork().renewal = n
 		s.pending++
 		s.do(Verify{c, r.Token})
+	}
+}
+
+// renewEarly lets the first new token in the queue pass the pushes before it. These wait for a slow call, which can
+// outlast the grace time of the old token.
+func (c *Channel) renewEarly(s *step) {
+	w := c.work
+	for i, m := range w.queue {
+		if w.renewal != nil || !isPush(m) {
+			return
+		}
+
+		event := eventOf(m.Message)
+		hasToken := s.dialect(c.ns).Push(c.ns, c.options(), event, m.Message).Token != ""
+		if hasToken && !c.hasOtherRef(m) {
+			copy(w.queue[1:], w.queue[:i])
+			w.queue[0] = m
+			startPush(s, c, event, s.dequeue(c))
+			return
+		}
 	}
 }
 
@@ -170,15 +189,16 @@ func (e Verified) apply(s *step) {
 		return
 	}
 
-	p := c.work.push
+	n := c.work.renewal
 	t := s.who().login.Over(e.Grant)
 	err := e.Err
 	if err == nil && t.Expired(s.Now) {
 		t, err = nil, grant.ErrExpired
 	}
 
-	p.finish(s)
-	p.renewal.handleVerified(s, t, err)
+	c.work.renewal = nil
+	s.pending--
+	n.handleVerified(s, t, err)
 	s.advanceAll() // the token can end other channels
 }
 

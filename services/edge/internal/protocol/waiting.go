@@ -34,12 +34,14 @@ type message struct {
 
 // work is what a channel waits for, and the messages that wait for the channel.
 //
-// At most one of join and push is set, and the channel is then busy. Messages leave the queue in the order of their
-// arrival, and count in the client's pending and pendingBytes until then. An idle channel drops its work to save
-// memory, unless it has to remember keyFailed or waits for its client's next join.
+// The channel is busy while join, push or renewal is set, and a join excludes the other two. Messages leave the queue
+// in the order of their arrival, except in [Channel.renewEarly], and count in the client's pending and pendingBytes
+// until then. An idle channel drops its work to save memory, unless it has to remember keyFailed or waits for its
+// client's next join.
 type work struct {
 	join      *join
-	push      *Push     // This push blocks the queue: it waits for a handler, a token, or the mesh if it has a key.
+	push      *Push     // This push blocks the queue: it waits for a handler, or for the mesh if it has a key.
+	renewal   *renewal  // This one blocks it too, while its token is verified.
 	queue     []message // The queue belongs to the topic, so a join hands the rest to the next channel.
 	replaceBy time.Time // when the first join in queue stops waiting; zero for none
 	warnBy    time.Time // in the phase joined: when a warning stops waiting for pushes; zero if none is due
@@ -79,7 +81,7 @@ func (c *Channel) busy() bool {
 	if c.work == nil {
 		return false
 	}
-	return c.work.join != nil || c.work.push != nil
+	return c.work.join != nil || c.work.push != nil || c.work.renewal != nil
 }
 
 func sizeOf(m phx.Message) int32 {
@@ -189,7 +191,7 @@ func (s *step) enqueue(c *Channel, m message) {
 	s.pending++
 	s.pendingBytes += sizeOf(m.Message)
 
-	if w.push != nil && w.replaceBy.IsZero() && isJoin(m) {
+	if c.busy() && w.join == nil && w.replaceBy.IsZero() && isJoin(m) {
 		w.replaceBy = s.Now.Add(replaceWait)
 	}
 }
@@ -275,7 +277,7 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	case noChannel, c.phase == standingIn && event != channel.EventLeave:
 		s.do(PushRejected{termText(m.Topic), event, errUnmatched.Error(), ""})
 		s.refuseUnmatched(m, unmatchedTopic)
-	case m.JoinRef != phx.Null && m.JoinRef != c.ref:
+	case c.hasOtherRef(m):
 		s.do(staleRef)
 		if event != channel.EventLeave {
 			s.do(PushRejected{c.topic, event, "stale join_ref", ""})
@@ -290,6 +292,9 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	}
 	return c, true
 }
+
+// hasOtherRef reports whether a message names another join of the topic.
+func (c *Channel) hasOtherRef(m message) bool { return m.JoinRef != phx.Null && m.JoinRef != c.ref }
 
 // relaying reports whether a joined channel has relayed pushes in flight. A leave or a new join then waits, so that
 // their replies are sent first. c may be nil.

@@ -338,20 +338,67 @@ func TestEdgeAcceptsTheJSONThatRoutersAccept(t *testing.T) {
 	a.got(t, `["1","1","room:lobby","phx_reply",{"response":`+odd+`,"status":"ok"}]`)
 }
 
-func TestAPushThatARouterHoldsBackIsRepeated(t *testing.T) {
-	for next, want := range map[string]string{"echo": "echo", "phx_leave": "", "skein:token": ""} {
-		m, b := handled(t, session.DefaultLimits())
-		a := m.client(1)
-		m.joined(t, a, "room:1")
-		a.text(`["1","2","room:1","echo",{"n":2}]`)
-		a.text(`["1","3","room:1","` + next + `",{"token":"t"}]`)
+// holdBack answers the oldest call like a router at which a slow push of its channel is still open.
+func (b *backend) holdBack() {
+	held, _ := b.next()
+	held.push(protocol.PushResponse{}, errors.Join(channel.ErrTimeout, pushkey.ErrPending))
+}
+
+func TestPushesThatARouterHoldsBackAreRepeated(t *testing.T) {
+	sends := func(frame string) func(*client) { return func(a *client) { a.text(frame); a.pump() } }
+	all := []string{"0", "1", "2"}
+	for name, c := range map[string]struct {
+		then  func(*client)
+		holds int // of 5 s each; a slow push stays open for less than a minute
+		want  []string
+	}{
+		"nothing": {func(*client) {}, 12, all},
+		"a leave": {sends(`["1","9","room:lobby","phx_leave",{}]`), 12, all},
+		"a token": {sends(`["1","9","room:lobby","skein:token",{"token":"t"}]`), 12, all},
+		"a close": {(*client).hangUp, 12, all},
+		"a join":  {sends(`["9","9","room:lobby","phx_join",{}]`), 1, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				m, b := handled(t, session.DefaultLimits())
+				a := m.client(1)
+				m.joinedRoom(t, a)
+				a.echo(3)
+				a.pump()
+				c.then(a)
+
+				for range c.holds {
+					pass(5 * time.Second)
+					b.holdBack()
+				}
+				if got := b.refs(); !slices.Equal(got, c.want) {
+					t.Errorf("the handler received %v, want %v", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestANewTokenPassesPushesThatARouterHoldsBack(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		b, keys := &backend{}, &later{}
+		m := newMeshOf(t, session.DefaultLimits(), session.Deps{Backend: b, Tokens: keys},
+			namespace.Namespace{Topics: "room:*", Join: namespace.JoinToken, Push: namespace.PushHandler, Handler: "app"})
+		a := m.clientOf(1, protocol.Hello{Grant: granted(t, `{}`)})
+		m.joined(t, a, "room:lobby")
+		a.echo(3)
+		a.text(`["1","9","room:lobby","skein:token",{"token":"{}"}]`)
 		a.pump()
 
-		held, _ := b.next()
-		held.push(protocol.PushResponse{}, errors.Join(channel.ErrTimeout, pushkey.ErrPending))
-		a.pump()
-		if again, _ := b.next(); again.event != want || want != "" && again.ref != "2" {
-			t.Errorf("before %s, the edge has called %q with the ref %q, want %q", next, again.event, again.ref, want)
+		b.holdBack()
+		if len(keys.done) != 1 {
+			t.Fatalf("%d tokens are being verified, want 1", len(keys.done))
 		}
-	}
+		b.holdBack()
+		keys.done[0]()
+		a.got(t, ok("1", "9", "room:lobby"))
+		if got, want := b.refs(), []string{"0", "1", "2"}; !slices.Equal(got, want) {
+			t.Errorf("the handler received %v, want %v", got, want)
+		}
+	})
 }
