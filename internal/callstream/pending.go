@@ -25,8 +25,8 @@ type pending struct {
 	message  *meshv1.HandlerCall // nil once it was sent, so that a slow call does not keep it
 	timer    *time.Timer
 	unwatch  func() bool // nil unless the call can be cancelled alone
-	extended time.Time   // when the router has asked for more time; zero if it has not
-	overdue  bool        // the call uses that time, which can be neither extended nor cancelled
+	extended time.Time   // when the router has last asked for more time; zero if it has not
+	overdue  bool        // the call uses that time, and can no longer be cancelled
 }
 
 func (p *pending) sent() bool { return p.message == nil }
@@ -129,11 +129,11 @@ func (s *clientStream) expire(p *pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	switch {
+	switch left := time.Until(p.extended.Add(p.timeout + ExtraTime)); {
 	case p.call == nil:
-	case !p.extended.IsZero() && !p.overdue:
+	case left > 0:
 		p.overdue = true
-		p.timer.Reset(time.Until(p.extended) + p.timeout + ExtraTime)
+		p.timer.Reset(left)
 	default:
 		s.remove(p).receive(abandoned(context.DeadlineExceeded))
 	}

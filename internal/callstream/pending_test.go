@@ -15,7 +15,7 @@ import (
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
-func TestExtraTimeIsGivenOnce(t *testing.T) {
+func TestEachExtensionBeginsTheTimeAgain(t *testing.T) {
 	eachCourier(t, func(_ *testing.T, w *world) {
 		w.start(func(ctx context.Context, c *Call, extend func()) error {
 			extend()
@@ -23,7 +23,7 @@ func TestExtraTimeIsGivenOnce(t *testing.T) {
 			extend()
 			return sleeps(time.Hour)(ctx, c, nil)
 		})
-		w.expect(w.push("1"), codes.DeadlineExceeded, timeout+ExtraTime)
+		w.expect(w.push("1"), codes.DeadlineExceeded, timeout+time.Second+timeout+ExtraTime)
 	})
 }
 
