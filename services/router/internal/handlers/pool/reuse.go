@@ -86,7 +86,7 @@ func (p *Pool) record(c *conn, r result, abandoned bool, now time.Time) {
 	// A server that stops can leave its other connections open without serving them.
 	p.shares = false
 	p.retireReady()
-	if c.served == 2 {
+	if c.served == 2 && c.stated == 0 {
 		p.aloneUntil = now.Add(aloneTime)
 	}
 }

@@ -207,7 +207,8 @@ func TestServerThatClosesEachConnectionLosesNoCall(t *testing.T) {
 
 func TestLostSecondRequestEndsReuseForTenMinutes(t *testing.T) {
 	inWorld(t, "http https", func(w *world) {
-		server := w.used()
+		server, _ := w.answerSilently()
+		time.Sleep(second) // virtual time
 		result := w.post()
 		receive(server)
 		server.Close()
@@ -219,6 +220,19 @@ func TestLostSecondRequestEndsReuseForTenMinutes(t *testing.T) {
 			expect(w.t, untilClosed(server), 0)
 			time.Sleep(time.Minute) // virtual time
 		}
+		server = w.used()
+		w.answer(server, w.post())
+	})
+}
+
+func TestCrashOfAServerThatStatesATimeEndsNoReuse(t *testing.T) {
+	inWorld(t, "http https", func(w *world) {
+		server := w.used()
+		result := w.post()
+		receive(server)
+		server.Close()
+		expectMatch(w.t, <-result, "lost: ", "")
+
 		server = w.used()
 		w.answer(server, w.post())
 	})
