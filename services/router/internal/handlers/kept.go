@@ -53,6 +53,13 @@ func (k *keptCall) collect() pushResult {
 	return result
 }
 
+// refusal returns the result for a retry during the pause. Its client waits for the rest, because a retry that waited
+// here would keep other calls of its edge away from the routers.
+func (k *keptCall) refusal() pushResult {
+	pausing := status.New(codes.ResourceExhausted, "this push pauses after a failure, and was not sent")
+	return pushResult{err: callstream.WithRetry(pausing, time.Until(k.restsUntil))}
+}
+
 // keep keeps an ended call with a key if a retry may need it, and otherwise removes it. It returns the calls that had
 // to make room although their clients still need them. The caller holds the mutex of the order.
 func (c call) keep(ctx context.Context, p *pushCall, result pushResult, how ending) (displaced []*keptCall) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -39,12 +40,11 @@ type pushCall struct {
 
 // obstacle is why a push gets no call now. The zero value means that it gets one.
 type obstacle struct {
-	result     pushResult      // of an earlier call with its key
-	ended      <-chan struct{} // of the call for which it must wait
-	restsUntil time.Time       // the end of the pause after the last call of its key
+	result pushResult      // of an earlier call with its key, or the refusal during the pause after that call
+	ended  <-chan struct{} // of the call for which it must wait
 }
 
-// pushInOrder serves one request for a push. It waits for obstacles, but only for as long as it would in the queue.
+// pushInOrder serves one request for a push. It waits for open calls, but only for as long as it would in the queue.
 // It then returns ErrPending, so that the edge can do something else, such as moving the client, or else ask again.
 func (c call) pushInOrder(ctx context.Context, req *handlerv1.PushRequest, from origin) pushResult {
 	caller := req.GetCaller()
@@ -60,7 +60,10 @@ func (c call) pushInOrder(ctx context.Context, req *handlerv1.PushRequest, from 
 			p.once.linkToPublisher(trace.SpanFromContext(ctx))
 			return o.result
 		}
-		if o.ended == nil && o.restsUntil.IsZero() {
+		if o.result.err != nil {
+			return o.result
+		}
+		if o.ended == nil {
 			break
 		}
 
@@ -68,14 +71,21 @@ func (c call) pushInOrder(ctx context.Context, req *handlerv1.PushRequest, from 
 			patience = time.After(c.kind.Patience(c.edgeTimeout()) - c.edge.Waited)
 			c.extendWait()
 		}
-		if err := c.awaitObstacle(o, patience); err != nil {
+		if err := o.await(ctx, patience); err != nil {
 			return pushResult{err: err}
 		}
 	}
 
-	if patience != nil { // the queue and the handler still have their whole time
+	waited := patience != nil
+	if waited && c.gate.stopped() { // only now can no open call be overtaken, and no result be missed
+		result := pushResult{err: callstream.ErrStopping}
+		c.endPush(ctx, p, result, ending{})
+		return result
+	}
+	if waited { // the queue and the handler still have their whole time
 		c.extendWait()
 	}
+
 	from.once = p.once
 	result, how := c.pushOnce(ctx, req, from)
 	p.once.linkToPublisher(trace.SpanFromContext(ctx))
@@ -83,26 +93,16 @@ func (c call) pushInOrder(ctx context.Context, req *handlerv1.PushRequest, from 
 	return result
 }
 
-// awaitObstacle returns nil if the obstacle is gone in time. A router that stops closes its late calls, but finishes
-// the others, so a push must not leave for another router before the open call has ended.
-func (c call) awaitObstacle(o obstacle, patience <-chan time.Time) error {
-	ended := o.ended
-	var rested <-chan time.Time
-	if ended == nil {
-		ended = c.gate.stopping
-		rested = time.After(time.Until(o.restsUntil))
-	}
-
+// await returns nil if the open call ends in time. A push whose stream has broken must give up, because its edge has
+// reported a failure, and may have sent the next push of the channel.
+func (o obstacle) await(ctx context.Context, patience <-chan time.Time) error {
 	select {
-	case <-ended:
-	case <-rested:
+	case <-o.ended:
+	case <-ctx.Done():
 	case <-patience:
 		return callstream.ErrPending
 	}
-	if c.gate.stopped() {
-		return callstream.ErrStopping
-	}
-	return nil
+	return status.FromContextError(ctx.Err()).Err()
 }
 
 // open makes p the open call of its channel and its key, unless there is an obstacle. Call [call.endPush] then.
@@ -119,7 +119,7 @@ func (ps *pushOrder) open(p *pushCall, caller *handlerv1.Caller) obstacle {
 		p.once = earlier.once
 		return obstacle{result: earlier.kept.collect()}
 	case time.Now().Before(earlier.kept.restsUntil):
-		return obstacle{restsUntil: earlier.kept.restsUntil}
+		return obstacle{result: earlier.kept.refusal()}
 	}
 	if ahead := ps.byChannel[p.channel]; ahead != nil {
 		return ahead.asObstacle()
