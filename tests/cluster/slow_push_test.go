@@ -49,7 +49,7 @@ func afterFirstTimeout(t *testing.T, topic string, f func(c *fleet, both []*clie
 		time.Sleep(100 * time.Millisecond) // virtual time
 		f(c, both, retry)
 		time.Sleep(time.Minute) // virtual time
-		if got := both[1].numbers(topic, "m"); !slices.Equal(got, []int{1}) || handler.count("40s") != 2 {
+		if got := both[1].numbers(topic, "m"); !slices.Equal(got, []int{1}) || handler.count("40s") != 1 {
 			t.Errorf("the reader received %v after %d calls", got, handler.count("40s"))
 		}
 	})
@@ -70,9 +70,27 @@ func TestTheRetryOfASlowPushReceivesItsReply(t *testing.T) {
 	}
 }
 
-func TestASlowPushHoldsNothingElseForLongerThanItsTimeout(t *testing.T) {
+func TestPlainPushesBehindASlowOneOutliveTheirChannel(t *testing.T) {
 	const topic = "kept:1"
-	for _, event := range []string{"0s", "phx_leave", "phx_join"} {
+	run(t, size{edges: 2, routers: 2, seed: 5, more: handled()}, func(c *fleet) {
+		defer c.network.serveHandler(obedient{})()
+		time.Sleep(2 * time.Second) // virtual time: until the routers connect again
+		both := c.joined(topic)
+		for i, work := range []string{"40s", "0s", "0s"} {
+			both[0].send(topic, work, responseWith(numbered(i+1)))
+		}
+		both[0].send(topic, "phx_leave", "{}")
+
+		time.Sleep(time.Minute) // virtual time
+		if got, want := both[1].numbers(topic, "m"), []int{1, 2, 3}; !slices.Equal(got, want) {
+			t.Errorf("the reader received %v, want %v", got, want)
+		}
+	})
+}
+
+func TestARetryHoldsNoJoinOrLeaveForLongerThanItsTimeout(t *testing.T) {
+	const topic = "kept:1"
+	for _, event := range []string{"phx_leave", "phx_join"} {
 		t.Run(event, func(t *testing.T) {
 			afterFirstTimeout(t, topic, func(_ *fleet, both []*client, retry func(*client) string) {
 				retry(both[0])
