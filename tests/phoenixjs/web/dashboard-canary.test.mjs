@@ -107,7 +107,8 @@ test("a canary of a green that rejects everybody cannot be resumed, and is shown
 
   await page.getByRole("button", { name: "Compare the options…" }).click();
   await shows("dialog", "green differs from blue in these options:");
-  assert.deepEqual(await page.locator("dialog li").allTextContents(), ["connect: token instead of open", "token_secrets: (secret) instead of unset"]);
+  const differences = ["connect: token instead of open", "token_secrets: (secret) instead of unset"];
+  assert.deepEqual(await page.locator("dialog li").allTextContents(), differences);
   await checkScreens(page, "canary-options");
   await page.keyboard.press("Escape");
 
@@ -210,7 +211,8 @@ test("without a collector, tracing a topic gives the warning of the command line
 test("clients that move twice do not make the page count more moved clients than there are", async () => {
   await page.evaluate(() => {
     globalThis.progress = [];
-    const note = () => globalThis.progress.push(...document.body.innerHTML.matchAll(/(\d+) of (\d+) clients have moved/g));
+    const sentence = /(\d+) of (\d+) clients have moved/g;
+    const note = () => globalThis.progress.push(...document.body.innerHTML.matchAll(sentence));
     new MutationObserver(note).observe(document.body, { subtree: true, characterData: true, childList: true });
   });
 
@@ -218,7 +220,8 @@ test("clients that move twice do not make the page count more moved clients than
   await run("skein", ["rollout", "--from", "blue", "--to", "green", ...presence()]);
   await shows(".rollout h2", /: passed$/);
   assert.match(await run("skein", ["rebalance", "history", ...presence()]), /\b63\b/);
-  assert.deepEqual(await page.evaluate(() => globalThis.progress.filter(([, moved, all]) => +moved > +all).map(([text]) => text)), []);
+  const progress = await page.evaluate(() => globalThis.progress.map((match) => [...match]));
+  assert.deepEqual(progress.filter(([, moved, all]) => Number(moved) > Number(all)), []);
 });
 
 test("when the only green edge dies after a rollout, blue stands in, and nobody blames the load balancer", async () => {
@@ -229,8 +232,11 @@ test("when the only green edge dies after a rollout, blue stands in, and nobody 
   const standIn = "No edge of green is ready, so blue gets the new clients for now.";
   await shows(".rollout", standIn);
   await shows(".rollout", "The clients stay in blue for now, because no edge of green is ready.");
-  assert.ok((await run("skein", ["rollout", "status", ...presence()])).includes(standIn));
   assert.doesNotMatch(await page.locator(".rollout").textContent(), /running|s left/);
+
+  // The command line counts the edge until its last report has expired.
+  const status = () => run("skein", ["rollout", "status", ...presence()]);
+  await eventually("skein rollout status says the same", async () => (await status()).includes(standIn));
   assert.doesNotMatch(await run("skein", ["rebalance", "status", ...presence()]), /ignore the weights/);
   assert.doesNotMatch(await page.locator("main").textContent(), /ignore the weights/i);
 });

@@ -97,6 +97,16 @@ func TestCanaryBesideABusyGroup(t *testing.T) {
 	}
 }
 
+// The estimate of the usual losses is a little too low, which must not look as if the only other client were lost.
+func TestCanaryOfVisitsThatAllEndWithoutAClose(t *testing.T) {
+	gone := func(n uint64) *fleetv1.Activity { return &fleetv1.Activity{Closed: counts("gone", n)} }
+	green := &fleetv1.Edge{Opened: 50, Activity: gone(50)}
+	v := judgedBeside(gone(170), gone(170), true, &fleetv1.Edge{}, green)
+	if lost := v.Checks[1].Lost; v.failed() || lost == 0 {
+		t.Errorf("got %+v, want a pass with a few lost connections", v)
+	}
+}
+
 // After a canary, the new group gets all clients, and so all their usual failures.
 func TestRolloutBesideABusyGroup(t *testing.T) {
 	for closesPerSecond, fails := range map[uint64]bool{10: false, 100: true} {

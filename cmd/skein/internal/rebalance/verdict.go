@@ -126,17 +126,15 @@ func (j judgement) connects() check {
 // stays compares the connections that have ended although their clients have not closed them. In a plain rollout, the
 // clients of a broken connection return to the new group, where they look like any other visitor.
 func (j judgement) stays() check {
-	kinds := []string{ofCloses}
-	if j.canary {
-		kinds = append(kinds, ofLosses)
+	lost := j.excess(ofCloses)
+	usualCloses := j.target.fresh.sum(ofCloses) - lost
+	if j.canary { // earlier testers often just drop their connections
+		lost += max(j.excess(ofLosses)-j.target.held, 0)
 	}
 
-	lost := j.excess(kinds...)
-	usual := j.target.fresh.sum(kinds...) - lost
-	if j.canary { // testers often just drop their connections
-		lost -= min(j.excess(ofLosses), j.target.held)
-	}
-	return newCheck(toStay, j.connections()-usual, lost, 0)
+	// A client reconnects after a close, so the usual ones are no further clients. The usual losses are visits that have
+	// ended, and count as served.
+	return newCheck(toStay, j.connections()-usualCloses, lost, 0)
 }
 
 func (j judgement) joins() check {
