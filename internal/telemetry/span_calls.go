@@ -127,9 +127,9 @@ const pushMethod = "skein.handler.v1.ChannelHandler/Push"
 // Begin implements [CallRecorder].
 func (c *calls) Begin(ctx context.Context, method string, server net.Addr) context.Context {
 	name := strings.TrimPrefix(method, "/")
-	ctx, span := c.tracer.Start(ctx, name, c.start...) //nolint:spancheck // End ends it
+	ctx, span := c.tracer.Start(ctx, name, c.start...)
 	if name == pushMethod && !span.IsRecording() {
-		return ctx //nolint:spancheck // it records nothing
+		return ctx
 	}
 
 	ctx = &callContext{Context: ctx, series: series{method: name}}

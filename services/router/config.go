@@ -49,7 +49,7 @@ type Limits struct {
 	SubscriberBytes  conf.Size `conf:"subscriber-bytes" usage:"maximum size of the queue of messages for each subscription of a backend; above it, the subscription is closed"`
 	BufferBytes      conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
 	HistoryMemory    conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this process; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container, and a quarter in skein serve"`
-	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of open calls to each handler: the requests that your app serves at once, divided by the number of routers. Further calls wait in Skein. It is required with a handler, unless a namespace states it for that handler; 0 states none"`
+	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of open calls to each handler: the requests that your app serves at once, divided by the number of processes that call it. Further calls wait in Skein. It is required with a handler, unless a namespace states it for that handler; 0 states none"`
 	HandlerWaitBytes conf.Size `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the calls that wait for one handler; above it, the calls of the largest sender are refused"`
 }
 

@@ -43,7 +43,7 @@ func documentedYAML(t *testing.T) map[string][]string {
 	t.Helper()
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```")
 	// tests/deploy, tests/balancer and tests/compose check these.
-	foreign := regexp.MustCompile(`^ *(settings:|edgeGroups:|(presence|rules|http|httpRoute|ingress|services):\n)`)
+	foreign := regexp.MustCompile(`^ *(settings:|edgeGroups:|- \{name: worker|(presence|rules|http|httpRoute|ingress|services|worker):\n)`)
 	found := map[string][]string{}
 	for page, text := range guides(t) {
 		for _, block := range blocks.FindAllStringSubmatch(text, -1) {
@@ -78,6 +78,9 @@ func TestDocumentedYAMLIsValid(t *testing.T) {
 			excerpt := !strings.Contains(text, "namespaces:")
 			if !excerpt && !statesKeys.MatchString(text) {
 				text = ownKey + text
+			}
+			if excerpt && !strings.Contains(text, "handler_calls:") { // it stands beside the namespaces
+				text = "handler_calls: 8\n" + text
 			}
 
 			if !strings.Contains(text, "fleet_auth:") { // most pages are for skein serve, or for a fleet with TLS
@@ -148,7 +151,7 @@ last_event_id sse_request sentinel_password_file sentinel_user server-template s
 log-incomplete loop-stuck mixed-rules needs-restart mixed-versions not_logged other-cluster other_cluster queue_full skein-cluster write_failed
 approval-requested approval-responded input-available tool-approval-response tool-output-available tool-output-error
 create-next-app json_escape json_script on-marked-down user-approval node_modules server-only
-publish_many sign_token
+publish_many sign_token token_key backend_key ended_logins
 http-response keepalive_timeout persistent_timeout timeout-keep-alive
 tcp_max_syn_backlog unknown_ca unknown_key webhook-id webhook-signature webhook-timestamp worker-shutdown-timeout wrong_name x-api-key`
 

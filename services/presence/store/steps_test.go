@@ -87,7 +87,7 @@ func newInstance(tb testing.TB, m *testkit.Meter, users, edges, roomSize int) *i
 		in.edges = append(in.edges, &reporter{instance: in, id: "e" + strconv.Itoa(i)})
 	}
 
-	random := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a test
+	random := rand.New(rand.NewPCG(1, 2))
 	for user := range users {
 		in.edges[random.IntN(edges)].add("room:"+strconv.Itoa(user/roomSize), strconv.Itoa(user))
 	}

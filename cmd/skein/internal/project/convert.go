@@ -206,10 +206,10 @@ func (c *conversion) splitVariables() error {
 	c.moved = append(c.moved, strings.Fields(`SKEIN_FOLDER SKEIN_SECRET SKEIN_SETTINGS SKEIN_GOSSIP_KEYS SKEIN_NOFILE
 		SKEIN_TOKEN_KEY SKEIN_TOKEN_IS_SECRET SKEIN_BACKEND_KEY SKEIN_VALKEY_PASSWORD`)...)
 
-	references := string(c.files[composeFile]) + string(c.files[overridesFile])
+	texts := []string{string(c.files[composeFile]), string(c.files[overridesFile])}
 	for _, v := range c.env {
 		if v.computed {
-			references += v.line + "\n"
+			texts = append(texts, v.line)
 		}
 	}
 	var kept []byte
@@ -218,10 +218,11 @@ func (c *conversion) splitVariables() error {
 		c.note(".env still lists %s. Move their content into the project to commit it.", strings.Join(c.ownFiles, ", "))
 		for _, file := range c.ownFiles {
 			text, _ := c.readOwnFile(file) // checkOwnFiles has reported its error
-			references += string(text)
+			texts = append(texts, string(text))
 		}
 	}
 
+	references := strings.Join(texts, "\n")
 	if c.files[handlerFile] != nil && strings.Contains(references, "SKEIN_HANDLER_SECRET") {
 		c.note("Routers now read %s, but your services still get SKEIN_HANDLER_SECRET.", handlerFile)
 		c.note("When you rotate that secret, set the variable to the new one before you remove the old one.")

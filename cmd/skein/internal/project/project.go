@@ -69,7 +69,7 @@ func (p *project) create() error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(p.dir, executable); err != nil {
+	if err := os.MkdirAll(p.dir, executable); err != nil { //nolint:gosec // secrets have their own folder
 		return err
 	}
 	name, err := p.newName()

@@ -130,7 +130,7 @@ func (m *model) arrive(visit float64) *page {
 	} else if m.happens(m.large) {
 		p.topics = 200
 	}
-	if m.happens(m.audience.forbidden) {
+	if m.happens(m.forbidden) {
 		p.forbidden = 1 + m.random.IntN(3)
 	}
 	if m.happens(m.stale) {

@@ -2,6 +2,7 @@ package hub
 
 import (
 	"context"
+	"slices"
 
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/queue"
@@ -57,8 +58,8 @@ func (h *Hub) each(sh *shard, t *topic, p pass) {
 		return
 	}
 
-	for i := len(t.members) - 1; i >= 0; i-- {
-		p.visit(t.members[i])
+	for _, m := range slices.Backward(t.members) {
+		p.visit(m)
 	}
 	if p.finish != nil {
 		p.finish()

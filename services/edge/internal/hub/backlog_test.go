@@ -325,7 +325,8 @@ func TestMembersThatStayReceiveEachBroadcastOnceAndInOrder(t *testing.T) {
 		<-delivered
 
 		for i, r := range all {
-			if r.events != "123" && (!left[i] || !strings.HasPrefix("123", r.events)) {
+			endsEarly := left[i] && r.events == "123"[:min(len(r.events), 3)]
+			if r.events != "123" && !endsEarly {
 				rt.Fatalf("member %d got the broadcasts %q, want 123", i, r.events)
 			}
 		}

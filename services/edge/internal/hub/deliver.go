@@ -162,7 +162,7 @@ func (h *Hub) send(sh *shard, t *topic, b channel.Broadcast) int {
 		n += m.deliverTo(s)
 	}
 	h.counts.delivered.Add(n)
-	return int(n) //nolint:gosec // at most a step
+	return int(n)
 }
 
 func (h *Hub) sendLater(sh *shard, t *topic, m *Message) {

@@ -165,7 +165,7 @@ func (r *largeRouter) want(what string, got, want int) {
 	}
 }
 
-func (r *largeRouter) lost() int { return int(r.Stats().LostHistories) } //nolint:gosec // a count
+func (r *largeRouter) lost() int { return int(r.Stats().LostHistories) }
 
 // Done implements [publish.Origin].
 func (r *largeRouter) Done(_ uint64, o publish.Outcome) {
@@ -319,7 +319,7 @@ func endCursors(tb testing.TB, m *testkit.Meter, size int) {
 	r.tick(ownership.HangTime - exchange.IdleInterval)
 	r.pass(10 * time.Second)
 	r.finish()
-	r.want("epochs", int(r.Stats().Epochs), 2*len(r.topics)) //nolint:gosec // a count
+	r.want("epochs", int(r.Stats().Epochs), 2*len(r.topics))
 }
 
 func reloadLimits(tb testing.TB, m *testkit.Meter, size int) {

@@ -128,7 +128,7 @@ func takeOverUsers(tb testing.TB, m *testkit.Meter, size int) {
 	in.report()
 	in.finish(tb)
 
-	if got := int(in.Stats().Delivered); got != size || in.offline != 0 { //nolint:gosec // a count
+	if got := int(in.Stats().Delivered); got != size || in.offline != 0 {
 		tb.Errorf("got %d events, of which %d are offline; want %d and 0", got, in.offline, size)
 	}
 }

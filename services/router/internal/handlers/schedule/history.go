@@ -40,7 +40,7 @@ type Durations struct {
 }
 
 // Mean returns the mean duration.
-func (d Durations) Mean() time.Duration { return d.total / time.Duration(max(d.calls, 1)) }
+func (d *Durations) Mean() time.Duration { return d.total / time.Duration(max(d.calls, 1)) }
 
 func (d *Durations) add(other Durations) {
 	d.Load = max(d.Load, other.Load)
@@ -91,7 +91,7 @@ func (h *history) ended(now time.Time, c *Call, outcome Outcome) {
 	switch {
 	case outcome == Answered:
 		p := h.current(now)
-		level := min(bits.Len(uint(c.load-1)), loadLevels-1) //nolint:gosec // the load includes c
+		level := min(bits.Len(uint(c.load-1)), loadLevels-1)
 		p.byLoad[c.Class][level].add(Durations{Load: c.load, calls: 1, total: now.Sub(c.sent)})
 		p.sheds = p.sheds || !c.sent.After(h.refusedAt)
 		p.drops = p.drops || !c.sent.After(h.droppedAt)
