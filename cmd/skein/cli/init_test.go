@@ -84,7 +84,8 @@ func TestInitGivesEachProjectItsOwnName(t *testing.T) {
 }
 
 // BuildKit prefers such a file to the .dockerignore of the context.
-func TestInitExcludesItsSecretsBesideADockerfileInASubfolder(t *testing.T) {
+// The name of this test is that of its folder. With "Dockerfile" in it, init would write to the folder above.
+func TestInitExcludesItsSecretsFromABuildInASubfolder(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const file = "docker/api.Dockerfile.dockerignore"
 	saveFiles(t, map[string]string{".git/HEAD": "", file: "*.log"})
