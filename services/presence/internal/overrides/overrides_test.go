@@ -296,3 +296,27 @@ func TestRefusalRecommendsNoRolloutToARetiredGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestAbortStaysOneAtANewRate(t *testing.T) {
+	fleet := []*fleetv1.Edge{edge("a", "blue"), edge("b", "green")}
+	abort := rollout("green", "blue", 1)
+	abort.GetRollout().Abort = true
+
+	var latest *fleetv1.Overrides
+	for i, step := range []struct {
+		req   *fleetv1.OverrideRequest
+		abort bool
+	}{
+		{rollout("blue", "green", 1), false},
+		{pause(true), false},
+		{abort, true},
+		{rollout("green", "blue", 500), true},
+		{rollout("blue", "green", 1), false},
+	} {
+		next, err := overrides.Next(step.req, latest, fleet, by)
+		if err != nil || next.GetRollout().GetAbort() != step.abort {
+			t.Fatalf("step %d: got %v and %v, want abort %v", i, next, err, step.abort)
+		}
+		latest = next
+	}
+}

@@ -22,6 +22,10 @@ func requested(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []
 	if req.GetAmend() {
 		r.Canary = nil
 	}
+
+	// An abort stays one at a new rate, or a pause of rebalancing would stop it.
+	continuesAbort := latest.GetRollout().GetAbort() && sameGroups(r, latest.GetRollout()) && r.GetCanary() == nil
+	r.Abort = r.GetAbort() || continuesAbort
 	return r
 }
 
