@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -51,8 +52,14 @@ func (o *option) public() string {
 	return withoutCredentials(value)
 }
 
-// withoutCredentials hides the user and the query of what may be a URL. Unlike [Redact], it does not rely on the names
-// of parameters, or on a scheme.
+// HidesPart reports whether a value of [Public] is incomplete, so that two equal ones can stand for different values.
+func HidesPart(value string) bool { return strings.Contains(value, hidden) }
+
+// urlPath matches the host and the path of a URL. Without a host, as in dns:///chat:50051, the path is the address.
+var urlPath = regexp.MustCompile(`(://[^/,?#]+/)[^?#]+`)
+
+// withoutCredentials hides the user, the path and the query of what may be a URL. Unlike [Redact], it does not rely on
+// the names of parameters. Only for the path does it need a scheme.
 func withoutCredentials(value string) string {
 	scheme := ""
 	if before, _, found := strings.Cut(value, "://"); found && !strings.ContainsAny(before, "@?#=") {
@@ -62,7 +69,7 @@ func withoutCredentials(value string) string {
 
 	// People do not escape their passwords, so a password ends at the last @.
 	user, query := strings.LastIndex(rest, "@"), strings.IndexAny(rest, "?#")
-	if query >= 0 && query < user {
+	if end := strings.IndexAny(rest, "/?#"); end >= 0 && end < user {
 		return scheme + hidden // either part could contain the other's sign
 	}
 
@@ -72,5 +79,5 @@ func withoutCredentials(value string) string {
 	if user >= 0 {
 		rest = hidden + rest[user:]
 	}
-	return scheme + rest
+	return urlPath.ReplaceAllString(scheme+rest, "${1}"+hidden)
 }

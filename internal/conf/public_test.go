@@ -43,16 +43,20 @@ func TestValuesLeaveOutSecrets(t *testing.T) {
 
 func TestValuesOfURLsHaveNoCredentials(t *testing.T) {
 	for value, want := range map[string]string{
-		"https://app.example/skein":       "https://app.example/skein",
+		"https://app.example/skein":       "https://app.example/(secret)",
+		"https://app/hook@hunter2":        "https://(secret)",
+		"https://a,https://b/":            "https://a,https://b/",
+		"https://a,https://b/hunter2":     "https://a,https://b/(secret)",
+		"/run/skein/ca.pem":               "/run/skein/ca.pem",
 		"dns:///chat:50051":               "dns:///chat:50051",
 		"https://hunter2@app":             "https://(secret)@app",
-		"redis://:hun@ter/2@cache/0":      "redis://(secret)@cache/0",
+		"redis://:hun@ter/2@cache/0":      "redis://(secret)",
 		"redis://:hun?ter2@cache":         "redis://(secret)",
 		"redis://:hun,ter2@a,redis://b":   "redis://(secret)@a,redis://b",
 		"ada:hunter2@cache:6379":          "(secret)@cache:6379",
 		"ada:hunter2@a,redis://b":         "(secret)@a,redis://b",
-		"https://app/keys?t=hunter2":      "https://app/keys?(secret)",
-		"https://app/keys#hunter2":        "https://app/keys#(secret)",
+		"https://app/keys?t=hunter2":      "https://app/(secret)?(secret)",
+		"https://app/keys#hunter2":        "https://app/(secret)#(secret)",
 		"https://app?to=a@b&code=hunter2": "https://(secret)",
 	} {
 		if got := withoutCredentials(value); got != want {

@@ -96,3 +96,18 @@ func TestFindingNamesProcessAndKeyWithoutValues(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestHiddenPathsStillDiffer(t *testing.T) {
+	router := func(id, digest string) Rules {
+		return Rules{
+			ID: id, Service: "router",
+			Fixed: map[string]string{"url": digest}, Values: map[string]string{"url": "https://app/(secret)"},
+		}
+	}
+
+	for digest, want := range map[string]int{"aa": 0, "bb": 1} {
+		if got := unevenValues(Fleet{Rules: []Rules{router("r1", "aa"), router("r2", digest)}}); len(got) != want {
+			t.Errorf("digests aa and %s: got %v, want %d findings", digest, got, want)
+		}
+	}
+}

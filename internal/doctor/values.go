@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/internal/conf"
 )
 
 // longestValue is the number of characters of a value that a sentence quotes.
@@ -73,10 +74,14 @@ func unevenValues(f Fleet) []Finding {
 	type option struct{ key, service, group, version string }
 	values := map[option]map[string]string{} // by the id of the process
 	for _, r := range f.Rules {
-		for key := range r.Fixed {
+		for key, digest := range r.Fixed {
 			value, reported := r.Values[key]
 			if !reported || shared[key] || IsOwn(key) || dependsOnTheMachine(key) {
 				continue
+			}
+
+			if conf.HidesPart(value) {
+				value += " with the digest " + digest
 			}
 
 			o := option{key, r.Service, r.Group, r.Version}
