@@ -69,7 +69,7 @@ func (cs *clients) joiners() (n uint64) {
 	return n
 }
 
-// failedPushes counts the pushes that rules and limits have hit on all mounts, and their connections.
+// failedPushes counts the pushes that have failed or were delayed on all mounts, and their connections.
 func (cs *clients) failedPushes() (pushes, pushers reasonCounts) {
 	for _, m := range cs.mounts {
 		m.sessions.FailedPushes(func(reason string, count, connections uint64) {

@@ -131,6 +131,9 @@ func (t *trial) doubtAboutClients(v verdict, s snapshot) string {
 	switch {
 	case planned.GetStopped() == choice.RebalancingPaused:
 		return "an operator has paused rebalancing during its moves; run skein rebalance resume, and repeat the canary"
+	case v.joinsAreUnknown:
+		return "both groups reject many joins, and " + t.from() + " does not report of how many clients; " +
+			"if these rejections are normal, deploy without --canary"
 	case t.canary().GetClients() == 0 && overlooked:
 		return t.from() + " has got its clients only after the start; repeat the canary"
 	case t.canary().GetClients() == 0 && v.Channels == 0:

@@ -44,6 +44,13 @@ func (c check) fails() bool {
 	return servesNobody || binomialTail(c.Clients, c.Lost, allowed) < chance
 }
 
+// isBlind reports whether only Usual lets the check pass, and would do so even if no client were served.
+func (c check) isBlind() bool {
+	unexcused, worst := c, c
+	unexcused.Usual, worst.Lost = 0, c.Clients
+	return unexcused.fails() && !worst.fails()
+}
+
 // binomialTail returns the probability of at least k hits in n trials. k is above the mean, and p between 0 and 1.
 func binomialTail(n, k int64, p float64) (sum float64) {
 	logFactorial := func(x int64) float64 {

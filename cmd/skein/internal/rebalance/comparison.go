@@ -63,7 +63,7 @@ func (c *comparison) lines() []string {
 // checkNamespaces returns an error if the namespaces differ. No count shows a push that skips its handler or history.
 func (c *comparison) checkNamespaces() error {
 	keys := slices.DeleteFunc(slices.Clone(c.differences.Keys), func(key string) bool {
-		return !strings.HasPrefix(key, "namespaces")
+		return !strings.HasPrefix(key, "namespaces") || strings.HasSuffix(key, "].handler_calls") // only routers use it
 	})
 	if len(keys) == 0 {
 		return nil

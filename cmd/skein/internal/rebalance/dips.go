@@ -10,6 +10,23 @@ type dips struct {
 	lacking float64 // the channels that were missing then
 
 	clients, lost float64 // in the worst dip that has ended
+
+	usualLow *float64 // the fewest channels for each connection of the old group so far
+	usual    float64  // the largest share of its channels that has come since then
+}
+
+// noteUsual processes the counts of the old group, which dip too if the application makes its clients change topics.
+func (d *dips) noteUsual(t tally) {
+	if t.open == 0 {
+		return
+	}
+
+	perClient := t.channels / t.open
+	if d.usualLow == nil || perClient <= *d.usualLow {
+		d.usualLow = &perClient
+		return
+	}
+	d.usual = max(d.usual, 1-*d.usualLow/perClient)
 }
 
 // note processes the counts of the new group in a snapshot. A fall alone proves nothing, because a large client may
@@ -24,8 +41,9 @@ func (d *dips) note(t tally) {
 		return
 	}
 
+	// One large client can have most channels, so only the clients that cannot have had any count.
 	returned := min(t.channels-d.low, d.lacking)
-	if lost := t.open * returned / t.channels; lost > d.lost {
+	if lost := min(t.open*returned/t.channels, t.open-d.low); lost > d.lost {
 		d.clients, d.lost = t.open, lost
 	}
 }

@@ -29,7 +29,7 @@ type evidence struct {
 
 	differing              []string // the options in which the groups differ, as far as they are known
 	mostOpen, mostChannels float64  // that the target has had at once
-	testers, testChannels  float64  // that it had before it accepted a client
+	testers, testChannels  float64  // that it had before the clients came
 	dips                   dips
 
 	moved, returned float64   // returned is the part of moved that accepted connections can explain
@@ -71,7 +71,10 @@ func (v *evidence) note(s snapshot) {
 	v.noteProcesses(s)
 
 	source, target := v.count(v.from), v.count(v.to)
-	if target.fresh.accepted == 0 { // the first reports can still have the clients of a skein verify that has just ended
+
+	// The first reports can still have the clients of a skein verify that has just ended.
+	testersLeft := v.moved == 0 && target.open < v.testers
+	if target.fresh.accepted == 0 || testersLeft {
 		v.testers, v.testChannels = target.open, target.channels
 		v.mostOpen, v.mostChannels = 0, 0
 	}
@@ -93,6 +96,7 @@ func (v *evidence) note(s snapshot) {
 	}
 	if !v.movesOver.IsZero() {
 		v.dips.note(target)
+		v.dips.noteUsual(source)
 	}
 }
 

@@ -18,6 +18,9 @@ const (
 	ofPushes      = "pushes"
 )
 
+// otherPushes is the reason of the failed pushes that edges of 0.15.0 do not count.
+const otherPushes = "push_failed"
+
 // cause is a reason for which an edge fails a client. Every reason counts, also one that this program does not know.
 type cause struct{ kind, reason string }
 
@@ -28,6 +31,7 @@ type counters struct {
 
 	// The connections behind the failures of joins and pushes. Each counts once, however often it has failed.
 	joiners, pushers float64
+	otherPushers     float64 // the part of pushers with the reason otherPushes
 }
 
 // countersOf returns the counters of a report, which may be nil, since the start of its edge.
@@ -59,6 +63,9 @@ func countersOf(e *fleetv1.Edge) counters {
 
 	for _, count := range a.GetFailedPushers() {
 		c.pushers += float64(count.GetCount())
+		if count.GetReason() == otherPushes {
+			c.otherPushers += float64(count.GetCount())
+		}
 	}
 	return c
 }
@@ -69,6 +76,7 @@ func (c *counters) add(factor float64, other counters) {
 	c.accepted += factor * other.accepted
 	c.joiners += factor * other.joiners
 	c.pushers += factor * other.pushers
+	c.otherPushers += factor * other.otherPushers
 
 	if c.failures == nil {
 		c.failures = map[cause]float64{}
@@ -90,18 +98,19 @@ func (c *counters) sum(kinds ...string) (n float64) {
 
 // tally has the counts of one group.
 type tally struct {
-	held           float64 // at the start of the command
-	open, channels float64 // now
+	held, heldChannels float64 // at the start of the command
+	open, channels     float64 // now
 
 	fresh    counters // since the start of the command
 	lifetime counters // since the edges started
 	average  counters // the same, per second
 
-	lacksJoiners bool // an edge does not report that counter
+	lacksJoiners, lacksOtherPushers bool // an edge does not report that counter
 }
 
 func (t *tally) add(p *process) {
 	t.held += float64(p.first.GetConnections())
+	t.heldChannels += float64(p.first.GetChannels())
 	if p.missed.IsZero() {
 		t.open += float64(p.last.GetConnections())
 		t.channels += float64(p.last.GetChannels())
@@ -113,8 +122,9 @@ func (t *tally) add(p *process) {
 	t.lifetime.add(1, latest)
 	t.average.add(1/max(uptime(p.last), balance.StepInterval).Seconds(), latest)
 
-	if a := p.last.GetActivity(); len(a.GetRejectedJoins()) > 0 && a.RejectedJoiners == nil {
-		t.lacksJoiners = true
+	if a := p.last.GetActivity(); a == nil || a.RejectedJoiners == nil { // release 0.15.0
+		t.lacksJoiners = t.lacksJoiners || len(a.GetRejectedJoins()) > 0
+		t.lacksOtherPushers = true
 	}
 }
 

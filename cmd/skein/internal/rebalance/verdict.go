@@ -33,7 +33,9 @@ type verdict struct {
 	Failures []failure `json:"rejected"`
 	Options  []string  `json:"differing_options,omitempty"`
 
-	from, to string
+	from, to        string
+	needsChannels   bool // so many clients of the old group would have had a channel
+	joinsAreUnknown bool // only an estimate for the old group excuses the rejected joins, and would excuse any
 }
 
 // failure counts the failures of the new group for one cause.
@@ -46,10 +48,10 @@ type failure struct {
 
 func (v verdict) failed() bool { return slices.ContainsFunc(v.Checks, check.fails) }
 
-// hasArrivals reports whether the new group has accepted a client, without then rejecting every join.
+// hasArrivals reports whether the new group has accepted a client, without then rejecting or ignoring every join.
 func (v verdict) hasArrivals() bool {
 	joinsFail := slices.ContainsFunc(v.Failures, func(f failure) bool { return f.Kind == ofJoins })
-	return v.Accepted > 0 && (v.Channels > 0 || !joinsFail)
+	return v.Accepted > 0 && (v.Channels > 0 || !joinsFail && !v.needsChannels)
 }
 
 // judgement has the counts for one verdict.
@@ -70,10 +72,11 @@ func (v *evidence) verdict(canary bool) verdict {
 	}
 
 	if canary {
-		keeps := newCheck(toKeep, v.dips.clients, v.dips.lost, 0)
+		keeps := newCheck(toKeep, v.dips.clients, v.dips.lost, v.dips.usual)
 		keeps.lenient = true
 		result.Checks = append(result.Checks, keeps)
 		result.Channels = whole(v.mostChannels - v.testChannels)
+		result.needsChannels, result.joinsAreUnknown = j.needsChannels(), j.source.lacksJoiners && j.joins().isBlind()
 	}
 
 	// A plain rollout succeeds in doubt, so a single visitor of an idle fleet does not fail it.
@@ -100,6 +103,17 @@ func (j judgement) atOnce() float64 {
 		return max(j.mostOpen-j.testers, 0)
 	}
 	return j.mostOpen
+}
+
+// needsChannels reports whether the new group has too many clients for all of them to be guests who join nothing.
+func (j judgement) needsChannels() bool {
+	guests := max(1-j.source.heldChannels/max(j.source.held, 1), 0)
+	all := newCheck(toJoin, j.atOnce(), j.atOnce(), guests)
+	all.lenient = true
+
+	// Testers that have left late can have had more channels than the clients have now.
+	hasOwn := j.target.channels > 0 && j.target.channels != j.testChannels
+	return all.fails() && !hasOwn
 }
 
 // connects estimates the clients that are left outside from their attempts.
@@ -142,7 +156,7 @@ func (j judgement) joins() check {
 	if j.target.lacksJoiners {
 		lost = j.target.fresh.sum(ofJoins) / (j.rejoins() + 2) // the first attempts come sooner
 	}
-	return newCheck(toJoin, j.clients(), lost, j.usualJoiners())
+	return newCheck(toJoin, j.clients(), lost, j.usualJoiners()*j.familiar(ofJoins))
 }
 
 // usualJoiners returns the share of the old group's clients that lack a topic. Edges of 0.15.0 count only rejections.
@@ -167,7 +181,23 @@ func (j judgement) rejoins() float64 {
 
 func (j judgement) pushes() check {
 	lost := j.target.fresh.pushers + j.stillFailing(ofPushes, j.target.lifetime.pushers-j.target.fresh.pushers)
-	return newCheck(toPush, j.clients(), lost, j.usualShare(j.source.lifetime.pushers))
+	if j.source.lacksOtherPushers {
+		lost -= j.target.fresh.otherPushers
+	}
+	return newCheck(toPush, j.clients(), lost, j.usualShare(j.source.lifetime.pushers)*j.familiar(ofPushes))
+}
+
+// familiar returns the share of the new group's failures of a kind whose reason the old group has had too. The old
+// group excuses no others.
+func (j judgement) familiar(kind string) float64 {
+	var strange float64
+	for why, n := range j.target.fresh.failures {
+		unreported := why.reason == otherPushes && j.source.lacksOtherPushers
+		if why.kind == kind && j.source.lifetime.failures[why] == 0 && !unreported {
+			strange += n
+		}
+	}
+	return 1 - strange/max(j.target.fresh.sum(kind), 1)
 }
 
 // clients returns the connections of the new group, without those that a client has opened again after a close.

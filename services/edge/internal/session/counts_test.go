@@ -133,7 +133,37 @@ func TestFailedPushesCountEachConnectionOnce(t *testing.T) {
 
 	got := map[string][2]uint64{}
 	m.shared.FailedPushes(func(reason string, pushes, connections uint64) { got[reason] = [2]uint64{pushes, connections} })
-	if want := (map[string][2]uint64{"push_denied": {4, 2}, "overloaded": {}, "rate_limited": {}}); !maps.Equal(got, want) {
+	want := map[string][2]uint64{"push_denied": {4, 2}, "overloaded": {}, "rate_limited": {}, "push_failed": {}}
+	if !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestAnyFailedPushCountsUntilOneToItsTopicWorks(t *testing.T) {
+	b := &backend{}
+	m := newMeshOf(t, session.DefaultLimits(), session.Deps{Backend: b}, namespace.Namespace{Topics: "open"},
+		namespace.Namespace{Topics: "room:*", Join: namespace.JoinHandler, Push: namespace.PushHandler, Handler: "app"})
+	m.world = b.serve
+	c := m.client(1)
+	m.joined(t, c, "open")
+	m.joined(t, c, "room:1")
+
+	for _, step := range []struct {
+		topic, event string
+		want         [2]uint64 // pushes and connections
+	}{
+		{"room:1", "slow", [2]uint64{1, 1}},
+		{"room:1", "slow", [2]uint64{2, 1}},
+		{"open", "e", [2]uint64{2, 1}},
+		{"room:1", "shout", [2]uint64{2, 0}},
+		{"room:1", "crash", [2]uint64{3, 1}},
+	} {
+		c.text(fmt.Sprintf(`["1","2",%q,%q,{}]`, step.topic, step.event))
+		m.settle(c)
+		m.shared.FailedPushes(func(reason string, pushes, connections uint64) {
+			if got := [2]uint64{pushes, connections}; reason == "push_failed" && got != step.want {
+				t.Errorf("after %s in %s: got %v, want %v", step.event, step.topic, got, step.want)
+			}
+		})
 	}
 }

@@ -14,6 +14,7 @@ func (s *Session) execute(effect protocol.Effect) {
 	case protocol.Outcome:
 		s.shared.counts.add(e)
 	case protocol.PushWorked:
+		s.pushWorked(e.Channel.Topic())
 		s.shared.counter(steps.Push).Worked(e.Channel.Topic())
 	case protocol.Send:
 		if e.Frame.Len() > 0 {
@@ -154,7 +155,7 @@ func (s *Session) observe(effect protocol.Effect) {
 	case protocol.Renewed:
 		deps.Steps.Renewed(e.Token, e.Changed)
 	case protocol.PushRejected:
-		s.pushRejected(e.Reason)
+		s.pushRejected(e.Topic, e.Reason)
 		deps.stepFailed(steps.Push, e.Reason, e.Topic, e.Event, e.Detail)
 	case protocol.Rejected:
 		s.joinRejected(e.Topic)

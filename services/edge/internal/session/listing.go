@@ -14,7 +14,7 @@ type listing struct {
 	place place
 
 	// Here, these cost no memory.
-	counted uint8     // a bit for each [pushFailure] that has counted the session
+	counted uint8     // a bit for each [pushFailure] that has counted the session; see also otherBits
 	lacking topicMark // of the topic whose rejected join has counted the session, or 0
 }
 
