@@ -85,7 +85,7 @@ func TestCanaryFailsIfGreenEnds(t *testing.T) {
 		t.Run(output, func(t *testing.T) {
 			twoGroups(t, 30, flawless, func(o *operator) {
 				j := o.begin(toGreen+" --canary 5", "green", nil)
-				o.wait(5)
+				o.wait(30) // the shortest watch is over, so the verdict does not race with the exit of the edge
 				end(o, o.edgesOf("green")[0])
 				o.finishes(j, false, output)
 			})

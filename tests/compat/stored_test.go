@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -139,6 +140,7 @@ func TestConfigurationsOfTheReleaseLoad(t *testing.T) {
 		if service == "edge" { // the defaults leave this rule to the operator
 			text += "\nnamespaces: []\n"
 		}
+		text = regexp.MustCompile(`(?m)^handler_min_calls:.*`).ReplaceAllString(text, "") // an upgrade step
 		run(t, current(t)+"/skein", "config", "show", service, "--config", configFile(t, text))
 	}
 }

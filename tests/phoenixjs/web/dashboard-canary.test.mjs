@@ -237,8 +237,12 @@ test("when the only green edge dies after a rollout, blue stands in, and nobody 
   // The command line counts the edge until its last report has expired.
   const status = () => run("skein", ["rollout", "status", ...presence()]);
   await eventually("skein rollout status says the same", async () => (await status()).includes(standIn));
-  assert.doesNotMatch(await run("skein", ["rebalance", "status", ...presence()]), /ignore the weights/);
-  assert.doesNotMatch(await page.locator("main").textContent(), /ignore the weights/i);
+
+  // So does the planner, until its next step. No further client connects, so a wrong warning would stay.
+  await eventually("nobody blames the load balancer", async () => {
+    const texts = [await run("skein", ["rebalance", "status", ...presence()]), await page.locator("main").textContent()];
+    return !texts.some((text) => /ignore the weights/i.test(text));
+  });
 });
 
 test("an edge that has become ready is no longer listed as not ready", async () => {
