@@ -23,7 +23,8 @@ type meter struct {
 	*hub.Hub
 	slowHistory
 
-	step, longest, total int
+	step           atomic.Int64 // its end is reported outside of the hub's lock
+	longest, total int
 }
 
 func newMeter(t *testing.T) *meter {
@@ -37,12 +38,16 @@ func newMeter(t *testing.T) *meter {
 }
 
 func (m *meter) count() {
-	if m.step == 0 {
-		m.Later(func() { m.step = 0 })
+	if m.step.Load() == hub.StepSize {
+		time.Sleep(time.Nanosecond) // the goroutine that had the lock before may not have reported its end yet
 	}
-	m.step++
+
+	step := int(m.step.Add(1))
+	if step == 1 {
+		m.Later(func() { m.step.Store(0) })
+	}
 	m.total++
-	m.longest = max(m.longest, m.step)
+	m.longest = max(m.longest, step)
 }
 
 // metered is a subscriber whose calls are work.
@@ -108,7 +113,7 @@ func TestStepsDoNotGrowWithTheEdge(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
 				m := newMeter(t)
 				work(m, size)
-				synctest.Wait()
+				synctest.Sleep(time.Millisecond)
 				if m.total != size || m.longest > hub.StepSize {
 					t.Errorf("%s: got %d visits, %d of them in one step, want %d and at most %d",
 						name, m.total, m.longest, size, hub.StepSize)
