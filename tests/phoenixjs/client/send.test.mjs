@@ -187,7 +187,8 @@ async function sendThroughFaults(t, fleet, killsRouters) {
   t.after(() => clearInterval(ticker));
   for (const fault of [
     () => network.cut(() => sleep(300)),
-    () => fleet.edges[0].restart(),
+    () => fleet.edges[0].stop(), // its clients must join the other edge first, or none is left to move
+    () => fleet.edges[0].start(),
     () => rebalance(fleet, () => sum(({ client }) => client.opens)),
     () => fleet.edges[1].restart("SIGKILL"),
     ...fleet.routers.slice(0, 2).map((router) => () => router.restart()),
