@@ -45,7 +45,7 @@ func (e *Edge) disconnectAll() {
 // finishDeliveries waits for the backlogs of large topics, whose messages the router has already acknowledged.
 func (e *Edge) finishDeliveries() {
 	limits := e.current().draining
-	ctx, cancel := context.WithTimeout(context.Background(), max(limits.Deadline, limits.Spread))
+	ctx, cancel := context.WithTimeout(context.Background(), max(limits.Deadline, limits.Spread)) //nolint:forbidigo // the stop has begun
 	defer cancel()
 
 	delivered := e.hub.AwaitDeliveries(ctx, func(string) bool { return true })

@@ -15,8 +15,8 @@ import (
 
 // unscheduled has the folders whose tests run only by hand, with the reason.
 var unscheduled = map[string]string{
-	"tests/bench":         "its tests print measurements, which need a quiet machine",
-	"tests/bench/sockets": "its test prints measurements, which take long in an emulator",
+	"tests/bench":            "its tests print measurements, which need a quiet machine",
+	"tests/internal/sockets": "its test prints measurements, which take long in an emulator",
 }
 
 func fileText(t *testing.T, name string) string {

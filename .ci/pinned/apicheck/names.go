@@ -102,10 +102,10 @@ func (w *walker) named(t *types.Named) {
 }
 
 // newPackages returns the importable packages that a release lacks, unless they are promised. Generated ones follow the
-// protos, and may be new.
+// protos, and may be new. So may deploy, because Go embeds no file from above the folder of a package.
 func (m *module) newPackages(release *module) (added []string) {
 	for _, folder := range m.importable {
-		expected := m.find(m.path+"/"+folder) != nil || strings.HasPrefix(folder, "proto/gen/")
+		expected := m.find(m.path+"/"+folder) != nil || strings.HasPrefix(folder, "proto/gen/") || folder == "deploy"
 		if !expected && !slices.Contains(release.importable, folder) {
 			added = append(added, folder)
 		}

@@ -441,7 +441,7 @@ func TestEdgeThatReturnsDuringItsRemovalKeepsItsUsers(t *testing.T) {
 	in.report(0, e)
 	in.finish()
 	in.want("presences", in.Stats().Presences, users)
-	in.want("refused presences", int(in.Stats().Refused[store.RefusedMalformed]), 0) //nolint:gosec // small
+	in.want("refused presences", int(in.Stats().Refused[store.RefusedMalformed]), 0)
 }
 
 func TestEdgeThatNeverCompletesItsReportDelaysNoTopicForever(t *testing.T) {

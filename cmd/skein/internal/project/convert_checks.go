@@ -63,7 +63,7 @@ func (c *conversion) checkComposeFile(file *yaml.Node) error {
 
 // checkSecret lets only the three secrets of 0.15.0 name the files that move, and lets them name no other file.
 func (c *conversion) checkSecret(key, secret *yaml.Node) error {
-	name := map[string]string{
+	name := map[string]string{ //nolint:gosec // names of variables
 		"fleet": "SKEIN_SECRET", "backend_key": "SKEIN_BACKEND_KEY", "token_key": "SKEIN_TOKEN_KEY",
 	}[key.Value]
 	usual := regexp.MustCompile(`^\$\{?` + name + `\b[^}]*\}?$`).MatchString(textOf(valueOf(secret, "file")))

@@ -39,7 +39,7 @@ func newMeter(t *testing.T) *meter {
 
 func (m *meter) count() {
 	if m.step.Load() == hub.StepSize {
-		time.Sleep(time.Nanosecond) // the goroutine that had the lock before may not have reported its end yet
+		time.Sleep(time.Nanosecond) // virtual time, in which the previous holder of the lock reports its end
 	}
 
 	step := int(m.step.Add(1))

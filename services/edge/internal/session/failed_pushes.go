@@ -24,7 +24,7 @@ const (
 // The bits of listing.counted from that of pushOther upwards hold a mark of the topic whose push has failed, or 0.
 const otherBits = ^uint8(1<<pushOther - 1)
 
-func otherMark(topic string) uint8 { return uint8(markOf(topic)%31+1) << pushOther } //nolint:gosec // five bits
+func otherMark(topic string) uint8 { return uint8(markOf(topic)%31+1) << pushOther }
 
 // rejection is the delay that counts as much as a rejected push. The number of delays would not do, because a higher
 // rate pauses the same client more often.
