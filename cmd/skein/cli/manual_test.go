@@ -125,7 +125,7 @@ const notOptions = `
 history-search-refused
 replica-priority cluster-require-full-coverage history-wait-low history-store-evicts shutdown-sessions text-delta
 keys-router keys-presence keys-edge
-	join_unauthorized keys_full logged_out push_denied connect-src
+	join_unauthorized keys_full logged_out push_denied push_failed connect-src
 tls_server_name tls_verify client_max_body_size proxy_ssl_name proxy_ssl_trusted_certificate proxy_ssl_verify
 access_token always_off always_on buffer_full cert-manager clients-rejected step-fails ip_hash cloud-balancer consecutive_down edge_queue_full
 buffer-size channel_crash handler-crashes router-cut-off fleet-split router-absent refetch-rounds router-standby handler-rejects-all http-socket closed_internal closed_payload closed_protocol closed_too_big header_size not_http
