@@ -211,6 +211,9 @@ rejected_upgrade_restarts_nothing() {
 
 # The corrections are in a file that only root can read, in a variable, and in a drop-in.
 check_sees_what_the_unit_sees() {
+  sed -i /^strict/d /etc/skein/skein.yaml
+  systemctl reload skein # a running process sees no new variable, so this comes first
+
   (umask 077 && echo the-key-of-the-backend >/etc/skein/app.key)
   echo "$rules" >/etc/skein/skein.yaml
   echo 'SKEIN_API_KEYS="[{name: app, file: /etc/skein/app.key, scopes: [publish]}]"' >>/etc/skein/skein.env
@@ -220,7 +223,6 @@ check_sees_what_the_unit_sees() {
 
   chgrp skein /etc/skein/app.key
   chmod 0640 /etc/skein/app.key
-  systemctl reload skein
   [ "$(pids)" = "$old_pids" ]
   connect 7000
   join news:1
