@@ -28,7 +28,7 @@ func (m *machine) closeClients(t *testing.T, minimum int) {
 	t.Helper()
 	report := m.run(t, commandsOfReadme(t)[3])
 	found := regexp.MustCompile(`(\d+) of \d+ clients reconnected(?:, (\d+) times)?`).FindStringSubmatch(report)
-	if found == nil || !strings.Contains(report, tail(block(t, "README.md", "77 of 300"), 1)) {
+	if found == nil || !strings.Contains(report, tail(block(t, tourPage, "77 of 300"), 1)) {
 		t.Fatalf("want a report without losses, got:\n%s", report)
 	}
 

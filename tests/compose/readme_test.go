@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,10 +20,13 @@ const (
 	twoTabs       = "chat=" + demoPage + "," + demoPage
 )
 
-// commandsOfReadme returns the blocks that use Docker.
-func commandsOfReadme(t *testing.T) (commands []string) {
+// tourPage has the Compose commands of the README, and further ones between them.
+const tourPage = "docs/try-a-fleet.md"
+
+// dockerBlocks returns the blocks of a page that use Docker.
+func dockerBlocks(t *testing.T, name string) (commands []string) {
 	t.Helper()
-	page, err := os.ReadFile(root + "/README.md")
+	page, err := os.ReadFile(root + "/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,13 +35,25 @@ func commandsOfReadme(t *testing.T) (commands []string) {
 	for _, found := range blocks.FindAllStringSubmatch(string(page), -1) {
 		commands = append(commands, found[1])
 	}
-	if len(commands) != 7 {
-		t.Fatalf("the README has the commands %q, want seven", commands)
-	}
 	return commands
 }
 
-// TestReadme runs the Compose commands of the README in their order, and uses each page in a browser.
+// commandsOfReadme returns the commands of the tour, and checks that they include those of the README.
+func commandsOfReadme(t *testing.T) []string {
+	t.Helper()
+	tour := dockerBlocks(t, tourPage)
+	if len(tour) != 7 {
+		t.Fatalf("the tour has the commands %q, want seven", tour)
+	}
+
+	want := []string{tour[0], tour[4], tour[6]}
+	if got := dockerBlocks(t, "README.md"); !slices.Equal(got, want) {
+		t.Fatalf("the README has the commands %q, want %q", got, want)
+	}
+	return tour
+}
+
+// TestReadme runs the Compose commands of the README and of its tour in their order, and uses each page in a browser.
 func TestReadme(t *testing.T) {
 	t.Parallel()
 	m := startReader(t)
