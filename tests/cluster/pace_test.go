@@ -50,8 +50,9 @@ const deskChannels = 5
 type desks struct {
 	balancer *balancer
 
-	mu     sync.Mutex // guards the fields below
-	joined int        // clients that have all their channels
+	mu     sync.Mutex     // guards the fields below
+	joined int            // clients that have all their channels
+	edges  map[int]string // the address of each client's last edge
 	away   []time.Duration
 }
 
@@ -82,14 +83,33 @@ func (all *desks) state() (joined int, away []time.Duration) {
 	return all.joined, slices.Clone(all.away)
 }
 
+func (all *desks) arrive(i int, edge string) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.edges[i] = edge
+}
+
+// at counts the clients of an edge. The edges need not be even, because a refused client returns to the next one.
+func (all *desks) at(e *edgeNode) (clients int) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for _, edge := range all.edges {
+		if edge == e.clients {
+			clients++
+		}
+	}
+	return clients
+}
+
 func (all *desks) roam(ctx context.Context, i int) {
 	d, random := &desk{missing: deskChannels}, rand.New(rand.NewPCG(uint64(i), 1))
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(random.Int64N(int64(time.Second)))) // virtual time
-		conn, _, err := all.balancer.dial(ctx, fmt.Sprintf("10.9.%d.%d", i/200, i%200))
+		conn, edge, err := all.balancer.dial(ctx, fmt.Sprintf("10.9.%d.%d", i/200, i%200))
 		if err != nil {
 			continue
 		}
+		all.arrive(i, edge)
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
 		if read, err := upgrade(conn); err == nil {
 			all.stay(d, i, conn, read)
@@ -151,17 +171,26 @@ var (
 	farAndSlow  = prelude{latency: 20 * time.Millisecond, call: 50 * time.Millisecond, arrival: 100 * time.Millisecond}
 )
 
+// deskEvent is a planned change. It returns the least number of clients that must move.
+type deskEvent func(*fleet, *desks) (moved int)
+
 // An application has 8 workers and needs 50 ms for a call, so it admits about twenty clients a second.
 func TestPlannedMovesFollowTheHandler(t *testing.T) {
-	stop := func(n int) func(*fleet) {
-		return func(c *fleet) {
+	stop := func(n int) deskEvent {
+		return func(c *fleet, all *desks) (moved int) {
 			for _, e := range c.edges[:n] {
+				moved += all.at(e)
 				e.cancel()
 			}
+			return moved
 		}
 	}
-	addEdge := func(c *fleet) { c.addEdge("e2") }
-	reload := func(c *fleet) {
+	addEdge := func(c *fleet, _ *desks) int {
+		c.addEdge("e2")
+		return 190
+	}
+	reload := func(c *fleet, all *desks) int {
+		joined, _ := all.state()
 		cfg := edge.Default()
 		c.size.tuneEdge(&cfg)
 		cfg.Namespaces = deskNamespaces(namespace.JoinHandler)
@@ -170,22 +199,23 @@ func TestPlannedMovesFollowTheHandler(t *testing.T) {
 				c.t.Fatal(err)
 			}
 		}
+		return joined
 	}
 	for name, tc := range map[string]struct {
-		size           size
-		clients, moved int
-		join           namespace.Join // at the edges before the event
-		event          func(*fleet)
-		before         prelude
+		size    size
+		clients int
+		join    namespace.Join // at the edges before the event
+		event   deskEvent
+		before  prelude
 	}{
-		"a drain":                       {size{edges: 2, routers: 1}, 400, 200, namespace.JoinHandler, stop(1), fast},
-		"three drains, three routers":   {size{edges: 4, routers: 3}, 280, 210, namespace.JoinHandler, stop(3), fast},
-		"joins get a handler by reload": {size{edges: 2, routers: 2}, 240, 240, namespace.JoinOpen, reload, fast},
+		"a drain":                       {size{edges: 2, routers: 1}, 400, namespace.JoinHandler, stop(1), fast},
+		"three drains, three routers":   {size{edges: 4, routers: 3}, 280, namespace.JoinHandler, stop(3), fast},
+		"joins get a handler by reload": {size{edges: 2, routers: 2}, 240, namespace.JoinOpen, reload, fast},
 		"a new edge": {
-			size{edges: 1, routers: 1, presence: 1}, 400, 190, namespace.JoinHandler, addEdge, nearAndFast,
+			size{edges: 1, routers: 1, presence: 1}, 400, namespace.JoinHandler, addEdge, nearAndFast,
 		},
 		"a new edge, a distant application": {
-			size{edges: 1, routers: 1, presence: 1}, 400, 190, namespace.JoinHandler, addEdge, farAndSlow,
+			size{edges: 1, routers: 1, presence: 1}, 400, namespace.JoinHandler, addEdge, farAndSlow,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -199,19 +229,19 @@ func TestPlannedMovesFollowTheHandler(t *testing.T) {
 				cfg.Connect, cfg.ConnectHandler, cfg.Namespaces = edge.ConnectHandler, handlerAddress, deskNamespaces(tc.join)
 				cfg.IdleTimeout = time.Hour
 			}
-			run(t, s, func(c *fleet) { moveDesks(c, tc.before, tc.clients, tc.moved, tc.event) })
+			run(t, s, func(c *fleet) { moveDesks(c, tc.before, tc.clients, tc.event) })
 		})
 	}
 }
 
-func moveDesks(c *fleet, before prelude, clients, moved int, event func(*fleet)) {
+func moveDesks(c *fleet, before prelude, clients int, event deskEvent) {
 	app := &smallApp{workers: make(chan struct{}, 8)}
 	app.each.Store(int64(before.call))
 	if before.latency > 0 {
 		c.network.fixLatency(handlerAddress, before.latency)
 	}
 	defer c.network.serveHandler(app)()
-	all := &desks{balancer: c.balance()}
+	all := &desks{balancer: c.balance(), edges: map[int]string{}}
 	defer all.balancer.end()
 	time.Sleep(5 * time.Second) // virtual time: routers connect to the handler
 	ctx, cancel := context.WithCancel(c.t.Context())
@@ -227,7 +257,7 @@ func moveDesks(c *fleet, before prelude, clients, moved int, event func(*fleet))
 	app.each.Store(int64(50 * time.Millisecond))
 
 	began, slowest := time.Now(), time.Duration(0)
-	event(c)
+	moved := event(c, all)
 	var away []time.Duration
 	eventually(c.t, time.Minute, "the moved clients are back", func() bool {
 		page := time.Now()
