@@ -6,6 +6,7 @@ import { build } from "vitepress";
 import { llmsText, misplacedPages } from "./contents.mjs";
 import { output, source } from "./folders.mjs";
 import { copyPages } from "./pages.mjs";
+import { writeRedirects } from "./redirects.mjs";
 import { addressOf, read } from "./repository.mjs";
 
 /** @param {string[]} problems */
@@ -21,6 +22,8 @@ await build(import.meta.dirname);
 // Assistants read the Markdown.
 cpSync(source, output, { recursive: true });
 writeFileSync(path.join(output, "llms.txt"), llmsText());
+
+writeRedirects(output);
 
 // VitePress's own page would load its scripts from relative paths, which lead nowhere below most wrong addresses.
 writeFileSync(path.join(output, "404.html"), read("site/404.html").replace("MANUAL", addressOf("docs")));

@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"cmp"
 	"os"
 	"path"
 	"path/filepath"
@@ -116,13 +117,36 @@ func TestReleasedLinksWork(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for target := range strings.FieldsSeq(string(list)) {
-		page, anchor, _ := strings.Cut(target, "#")
-		text := pageText(t, "docs/"+page)
-		if anchor != "" && !slices.Contains(anchors(text), anchor) {
-			t.Errorf("docs/%s is gone: keep <a id=%q></a> beside a link to its new place", target, anchor)
+	redirects := map[string]string{}
+	for _, line := range regexp.MustCompile(`(?m)^(\w\S+) (\S+)$`).FindAllStringSubmatch(fileText(t, "site/redirects.txt"), -1) {
+		redirects[line[1]] = line[2]
+	}
+
+	for printed := range strings.FieldsSeq(string(list)) {
+		if target := cmp.Or(redirects[printed], printed); !inManual(t, target) {
+			t.Errorf("docs/%s is gone: give %s its new address in site/redirects.txt", target, printed)
 		}
 	}
+
+	for from := range redirects {
+		page, _, _ := strings.Cut(from, "#")
+		if inManual(t, from) {
+			t.Errorf("docs/%s exists: remove it from site/redirects.txt", from)
+		}
+		if !inManual(t, page) && redirects[page] == "" {
+			t.Errorf("docs/%s is gone: give the whole page a new address in site/redirects.txt", page)
+		}
+	}
+}
+
+// inManual reports whether an address below docs leads to a page, and to one of its headings if it names one.
+func inManual(t *testing.T, address string) bool {
+	t.Helper()
+	page, anchor, _ := strings.Cut(address, "#")
+	if _, err := os.Stat(filepath.Join(root, "docs", page)); err != nil {
+		return false
+	}
+	return anchor == "" || slices.Contains(anchors(pageText(t, "docs/"+page)), anchor)
 }
 
 func TestMapHasEverySharedPackage(t *testing.T) {

@@ -60,6 +60,38 @@ test("the build names every page that is not in exactly one section", (t) => {
   assert.match(stderr, /docs\/guide.md has 2 entries/);
 });
 
+test("old addresses lead to the new place, and are no pages", async (t) => {
+  const redirects = {
+    "reference/gone.md": "guide.md",
+    "reference/gone.md#part": "guide.md#first",
+    "guide.md#old": "../clients/js/README.md#jointopic-options",
+  };
+  const { folder, status, stderr } = build(t, {
+    "docs/guide.md": "# Guide\n\n## First\n",
+    "site/redirects.txt": `# A comment.\n${Object.entries(redirects).map((pair) => pair.join(" ")).join("\n")}\n`,
+  });
+  assert.equal(status, 0, stderr);
+
+  const { url } = await serve(path.join(folder, "site/.build/html"));
+  const browser = await new Browser().start();
+  t.after(() => browser.stop());
+  for (const [from, to] of [
+    ["reference/gone.html", "guide.html"],
+    ["reference/gone.html#part", "guide.html#first"],
+    ["reference/gone.html#unknown", "guide.html"],
+    ["guide.html#old", "clients/js/index.html#jointopic-options"],
+    ["guide.html#first", "guide.html#first"],
+  ]) {
+    const page = await browser.page(url + from);
+    await page.waitForURL(url + to);
+    await page.locator(".VPSidebar a").first().waitFor({ state: "attached" });
+    assert.deepEqual(await page.locator(".VPSidebar a").allTextContents(), ["Guide", "Client"]);
+  }
+
+  const markdown = await fetch(`${url}reference/gone.md`);
+  assert.equal(await markdown.text(), "[This page has moved.](../guide.md)\n");
+});
+
 test("a page has the text, the anchors and the links that it has on GitHub", async (t) => {
   const text = "{{ 1 + 1 }} <NAME> <script>a()</script> :smile: {.red} [[toc]]";
   const { folder, status, stderr } = build(t, {
