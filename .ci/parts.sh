@@ -47,7 +47,7 @@ loads+='|^TestEventsOfRollingRestartAndKilledEdge$|^TestPresenceRestartsDuringDr
 contract='^TestStoresKeepTheirContract$'
 
 # These tests repeat with many cases or clients what shorter ones cover.
-long='^Test(AStormEndsAndPagesStayFast|PlannedMovesFollowTheHandler|EventsSurviveFaults|Hammer|ThousandsOfConnects)$'
+long='^Test(AStormEndsAndPagesStayFast|Hammer|ThousandsOfConnects)$'
 
 # These packages and tests are long computations without shared data, which the race detector would only slow down.
 sequential=(./pkg/wsframe ./services/edge/internal/protocol ./services/presence/balance/...)
@@ -66,6 +66,12 @@ judge='^TestPagesEqualTheirDatabase$'
 
 # These tests of tests/e2e belong to make test.
 basics='^TestPhoenixJS$/^(channels|presence|longpoll|resume)\.test'
+
+# These scenarios of tests/cluster belong to make test, one for each kind of change. The gate has all of them.
+main_scenarios='^TestAllEdgesDeliverInTheSameOrder$|^TestCrashOfTheOwner$|^TestRollingRestartOfAllRouters$'
+main_scenarios+='|^TestEdgeDrains$|^TestPartitionBetweenRoutersAndHeal$|^TestPlannedChangesLoseNoHistory$'
+main_scenarios+='|^TestNewEdgeGetsItsShare$|^TestUsersOfAKilledEdgeDisappear$|^TestBanHoldsWhileItsEdgeIsAway$'
+main_scenarios+='|^TestFirstDeploymentNeedsNoGroup$'
 
 # These tests share a package with a suite, but need no real processes. The part race has them.
 untagged='^Test(OnlyAcceptedWeightsCountAsRead|GuideQuotesTheExample|RecipesQuoteTheExample)$'
@@ -97,7 +103,6 @@ redis_packages() { importers tests/redistest | grep -v '/tests/cluster$'; }
 # left_to_others: prints the packages whose short tests another part of the same command would repeat. A run with the
 # race detector is no repetition, because it has another build and another timing.
 left_to_others() {
-  if follows scenarios; then echo ./tests/cluster; fi
   if follows redis; then redis_packages; fi
   if follows cluster; then printf '%s\n' "${sequential[@]}"; fi
 }
@@ -112,8 +117,7 @@ part_test() {
       -o -type f -exec cksum {} + | sort | cksum)
     restrict_path "$root/.tools/path" # a new PATH would invalidate Go's results
   fi
-  packages=$(packages_except ./tests/{arch,conformance} "${heavy[@]}" $(left_to_others))
-  follows scenarios || packages="./tests/cluster $packages" # the longest first
+  packages=$(packages_except ./tests/{arch,cluster,conformance} "${heavy[@]}" $(left_to_others))
   (
     if $planning || ! grep -qsxF "$inputs" $passed; then
       SKEIN_BIN=$root/bin tests -short -count 1 ./tests/conformance
@@ -123,7 +127,8 @@ part_test() {
     fi
     tests -count 1 ./tests/arch
   ) &
-  tests -short -skip "$loads|$long" -p 4 $packages
+  tests -short -skip "$long" -p 4 $packages
+  follows scenarios || tests -short -run "$main_scenarios" ./tests/cluster
   wait $!
 }
 

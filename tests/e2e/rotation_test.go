@@ -59,8 +59,7 @@ func TestRulesAndSecretsChangeUnderTraffic(t *testing.T) {
 				t.Errorf("%s; %d reconnects", result.Summary, result.Reconnects)
 			}
 			if r.stalled() {
-				t.Log("the machine was so busy that a router counted as failed, so channels and publishes could fail, too")
-				return
+				t.Skip("the machine was so busy that a router counted as failed, so channels and publishes could fail, too")
 			}
 			ended := r.app.finish(t)
 			if result.Missed > 0 || result.Reloads > 0 {
