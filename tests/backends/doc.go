@@ -7,8 +7,8 @@
 //
 //	go test -tags e2e -v -parallel 4 ./tests/backends
 //
-// They need root, because they have their own DNS server in namespaces. With -release FOLDER, they use the programs,
-// clients and Python code of another checkout, after make build and npm ci in its clients/node.
+// They need root, because they have their own DNS server in namespaces. With -release FOLDER, they use the programs
+// and clients of another checkout, after make build and npm ci in its clients/node.
 //
 // # Drivers
 //

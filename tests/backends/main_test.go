@@ -19,7 +19,7 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-var release = flag.String("release", process.Root(), "checkout whose programs, clients and Python code are tested")
+var release = flag.String("release", process.Root(), "checkout whose programs and clients are tested")
 
 // builtVariable names the folder with the compiled drivers. Set it to keep them for the next run.
 const builtVariable = "BUILT_DRIVERS"
@@ -64,9 +64,9 @@ func runOutside(m *testing.M) (code int, err error) {
 }
 
 // buildDrivers compiles the drivers for Go and Java, installs the Python package, and follows
-// docs/python-grpc.md.
+// examples/python-grpc.
 func buildDrivers() error {
-	page, err := os.ReadFile(filepath.Join(*release, "docs/python-grpc.md"))
+	page, err := os.ReadFile(filepath.Join(process.Root(), "examples/python-grpc/README.md"))
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func buildDrivers() error {
 		`cd "$RELEASE" && go build -o "$BUILT_DRIVERS/goclient" "$ROOT/tests/backends/drivers/goclient/main.go"`,
 		`[ ! -e "$RELEASE/docs/java.md" ] ||
 			"$ROOT/examples/java-orders/build" java "$ROOT/tests/backends/drivers/Driver.java"`,
-		`ln -s "$RELEASE" skein && mkdir python && cd python && printf %s "$CODE" >page.py && "$ROOT/.ci/tool" ` + generate,
+		`ln -s "$ROOT" skein && mkdir python && cd python && "$ROOT/.ci/tool" ` + generate,
 	}
 	failures := make(chan error, len(scripts))
 	for _, script := range scripts {
@@ -85,7 +85,6 @@ func buildDrivers() error {
 			cmd := exec.Command("bash", "-ec", script)
 			cmd.Dir = built()
 			cmd.Env = append(os.Environ(), "ROOT="+process.Root(), "RELEASE="+*release)
-			cmd.Env = append(cmd.Env, "CODE="+strings.Join(blocks(string(page), "python"), ""))
 			out, err := cmd.CombinedOutput()
 			if err != nil {
 				err = fmt.Errorf("%s: %w\n%s", script, err, out)

@@ -10,7 +10,7 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// startNginx puts the configuration of the manual between the drivers and the routers, with one version of TLS.
+// startNginx puts the configuration of the example between the drivers and the routers, with one version of TLS.
 func (f *fleet) startNginx(tls string) {
 	dir, host := f.trustAnotherCA(), f.address(proxyHost)
 	config := strings.NewReplacer(
@@ -20,7 +20,7 @@ func (f *fleet) startNginx(tls string) {
 		"/etc/skein/tls", dir,
 		"ssl_protocols TLSv1.2 TLSv1.3;",
 		fmt.Sprintf("ssl_protocols TLSv1.2 %[1]s; grpc_ssl_protocols %[1]s; proxy_ssl_protocols %[1]s;", tls),
-	).Replace(blocks(read(f.t, "docs/grpc-proxy.md"), "nginx")[0])
+	).Replace(read(f.t, "examples/router-proxy/nginx.conf"))
 	if f.failureTimeout > 0 {
 		config = strings.ReplaceAll(config, "read_timeout 15s", fmt.Sprintf("read_timeout %ds", f.failureTimeout+12))
 	}
@@ -29,7 +29,7 @@ func (f *fleet) startNginx(tls string) {
 	f.startProxy("nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr")
 }
 
-// startHAProxy puts the configuration of the manual between the drivers and the routers.
+// startHAProxy puts the configuration of the example between the drivers and the routers.
 func (f *fleet) startHAProxy() {
 	dir := f.trustAnotherCA()
 	config := strings.NewReplacer(
@@ -37,7 +37,7 @@ func (f *fleet) startHAProxy() {
 		"bind ", "bind "+f.address(proxyHost),
 		"/etc/skein/tls/ca.crt", filepath.Join(f.dir, "ca.crt"),
 		"/etc/skein/tls", dir,
-	).Replace(blocks(read(f.t, "docs/grpc-proxy.md"), "haproxy")[0])
+	).Replace(read(f.t, "examples/router-proxy/haproxy.cfg"))
 	if f.failureTimeout > 0 {
 		config = strings.ReplaceAll(config, "fall 2", fmt.Sprint("fall ", (f.failureTimeout+1)/2))
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	developPage = "docs/develop.md"
+	developPage = "docs/test-your-app.md"
 	pushSpan    = "skein.handler.v1.ChannelHandler/Push"
 	say         = "go run ./examples/go-chat/say room:lobby hello"
 )

@@ -28,7 +28,7 @@ var (
 )
 
 // exceptions are the deletions that open something and that no start can notice, because the remaining file is one
-// that another application could mean. docs/reference/namespaces.md lists them for users.
+// that another application could mean. docs/rules.md lists them for users.
 var exceptions = []struct {
 	deleted, gained string // regular expressions
 	reason          string

@@ -13,18 +13,19 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// TestFixturesOfTestYourApp saves each block that begins with a file name, and runs the tests in them.
+// TestFixturesOfTestYourApp runs the tests of examples/test-fixtures, whose configuration the manual shows.
 func TestFixturesOfTestYourApp(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(process.Root(), "docs/test-your-app.md"))
-	if err != nil {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(process.Root(), "examples/test-fixtures"))); err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	for _, file := range regexp.MustCompile("(?s)```\\w+\n((?://|#) (\\S+)\n.*?)```").FindAllSubmatch(page, -1) {
-		if err := os.WriteFile(filepath.Join(dir, string(file[2])), file[1], 0o600); err != nil {
-			t.Fatal(err)
-		}
+
+	shown := yamlTexts(t, filepath.Join(process.Root(), "docs/test-your-app.md"))[0]
+	used := yamlTexts(t, filepath.Join(dir, "skein.yaml"))[0]
+	if shown != "# skein.yaml\n"+used {
+		t.Errorf("the manual shows\n%s\nbut the fixtures use\n%s", shown, used)
 	}
+
 	if err := os.Symlink(filepath.Join(process.Root(), "tests/phoenixjs/node_modules"), filepath.Join(dir, "node_modules")); err != nil {
 		t.Fatal(err)
 	}

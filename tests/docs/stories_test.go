@@ -29,7 +29,7 @@ var stories = []story{
 	{"a small backend", []ref{{smallBackendPage, "flask run"}}, smallBackend},
 	{"the app of the README", blocksOf(readme, "make dev ARGS"), readmeApp},
 	{"the mesh of the README", blocksOf(readme, "make build", "grpcurl", "kill %1"), readmeMesh},
-	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}, {"docs/reference/secret-files.md", "encoded="}}, tokens},
+	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}, {"docs/tokens.md", "encoded="}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},
 	{"simulated fleets", []ref{
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario add\n"},

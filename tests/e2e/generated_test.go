@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -23,30 +22,29 @@ const callerTopics = `[{topics: "room:*", join: open, push: relay, history: {siz
 // tool runs a pinned program, such as a Python with grpcio.
 func tool() string { return filepath.Join(process.Root(), ".ci/tool") }
 
-// pythonProject follows docs/python-grpc.md in a new folder, and returns the folder and the page.
-func pythonProject(t *testing.T) (dir, page string) {
+// pageBlock returns the shell block of a file in the repository that begins with the given text.
+func pageBlock(t *testing.T, file, begin string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(process.Root(), "docs", "python-grpc.md"))
+	page, err := os.ReadFile(filepath.Join(process.Root(), file))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return block(t, string(page), begin)
+}
+
+// pythonProject follows the README of examples/python-grpc in a new folder, and returns the folder.
+func pythonProject(t *testing.T) string {
+	t.Helper()
 	// The first use installs the programs, which can take longer than a command may.
 	for _, name := range []string{"python3", "grpcurl"} {
 		if out, err := exec.CommandContext(t.Context(), tool(), name, "--version").CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
 	}
-	dir, page = filepath.Join(t.TempDir(), "project"), string(text)
+	dir := filepath.Join(t.TempDir(), "project")
 	shell(t, filepath.Dir(dir), fmt.Sprintf("ln -s '%s' skein && mkdir project", process.Root()))
-	shell(t, dir, tool()+" "+block(t, page, "python3 -m grpc_tools"))
-	var code []byte
-	for _, found := range regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(page, -1) {
-		code = append(code, found[1]...)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "page.py"), code, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return dir, page
+	shell(t, dir, tool()+" "+pageBlock(t, "examples/python-grpc/README.md", "python3 -m grpc_tools"))
+	return dir
 }
 
 // startCaller starts a program of testdata with its argument, and waits for its first call. finish ends it, and fails
@@ -92,7 +90,7 @@ func startCaller(t *testing.T, dir, call string, addresses []string, env ...stri
 
 func TestRestartsOfRoutersFailNoCallOfGeneratedClients(t *testing.T) {
 	t.Parallel()
-	dir, _ := pythonProject(t)
+	dir := pythonProject(t)
 	flags := []string{"--namespaces", callerTopics}
 	f := plan{routers: 3, edges: 1, routerFlags: flags, edgeFlags: flags}.start(t)
 	process.Eventually(t, process.Patience, "presence lists are complete", func() bool {
@@ -119,7 +117,7 @@ func TestRestartsOfRoutersFailNoCallOfGeneratedClients(t *testing.T) {
 
 func TestCallsOfGeneratedClientsWaitForTheRestartOfOneServer(t *testing.T) {
 	t.Parallel()
-	dir, _ := pythonProject(t)
+	dir := pythonProject(t)
 	a := process.Addresses(t, 3)
 	server := newProcess(t, "serve", "skein", a[0], "serve", "--admin", a[0], "--grpc", a[1], "--listen", a[2],
 		"--http=", "--presence-grpc=", "--dashboard=", "--namespaces", callerTopics)
@@ -131,7 +129,7 @@ func TestCallsOfGeneratedClientsWaitForTheRestartOfOneServer(t *testing.T) {
 
 func TestPythonPage(t *testing.T) {
 	t.Parallel()
-	dir, page := pythonProject(t)
+	dir := pythonProject(t)
 	shell(t, dir, "mkdir certs && skein keys certs fleet --san skein.internal --dir certs && skein keys gossip >gossip.key")
 	key, hash := apikey.Make()
 	ca := filepath.Join(dir, "certs/ca.crt")
@@ -142,7 +140,7 @@ func TestPythonPage(t *testing.T) {
 		}
 	}}.start(t)
 	grpcurl := strings.NewReplacer("grpcurl", tool()+" grpcurl", "127.0.0.1:5000", f.routers[0].grpc)
-	shell(t, dir, fmt.Sprintf("SKEIN_TLS_CA='%s' SKEIN_API_KEY='%s'\n{ %s} | grep cursor", ca, key, grpcurl.Replace(block(t, page, "grpcurl"))))
+	shell(t, dir, fmt.Sprintf("SKEIN_TLS_CA='%s' SKEIN_API_KEY='%s'\n{ %s} | grep cursor", ca, key, grpcurl.Replace(pageBlock(t, "docs/grpc-clients.md", "grpcurl"))))
 	defer startCaller(t, dir, "caller.py manual", f.grpc(), "SKEIN_TLS_CA="+ca, "SKEIN_API_KEY="+key)()
 	for _, r := range f.routers {
 		r.Restart(t)

@@ -25,7 +25,7 @@ func manual(t *testing.T, pattern string) string {
 // moveTable returns the documented statements that move the table out of the schema public.
 func moveTable(t *testing.T) string {
 	t.Helper()
-	return quote(t, "docs/reference/outbox.md", "`(CREATE SCHEMA.*?)`")
+	return manual(t, "`(CREATE SCHEMA.*?)`")
 }
 
 // quote returns the first group of a pattern in a file of the repository.

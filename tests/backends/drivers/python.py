@@ -1,6 +1,6 @@
-"""The driver for the code of docs/python-grpc.md, see ../doc.go.
+"""The driver for examples/python-grpc, see ../doc.go.
 
-It runs in a folder with the generated package, and with that code in page.py.
+It runs in a folder with the generated package, and with a copy of routers.py.
 """
 
 import importlib
@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 from skein.handler.v1 import handler_pb2, handler_pb2_grpc
 
-page = importlib.import_module("page")
+example = importlib.import_module("routers")
 printing = threading.Lock()
 
 
@@ -28,7 +28,7 @@ def describe(error: grpc.RpcError) -> str:
 
 def publish(name: str, size: str, topic: str) -> None:
     try:
-        page.publish(topic, "e", {"id": name, "pad": "x" * int(size)})
+        example.publish(topic, "e", {"id": name, "pad": "x" * int(size)})
         report("ok", name)
     except grpc.RpcError as error:
         report("failed", name, describe(error))
@@ -36,7 +36,7 @@ def publish(name: str, size: str, topic: str) -> None:
 
 def subscribe() -> None:
     try:
-        for message in page.subscribe("order:*"):
+        for message in example.subscribe("order:*"):
             if message is None:
                 report("subscribed")
             else:

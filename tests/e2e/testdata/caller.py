@@ -1,7 +1,7 @@
 """Makes calls without a pause until its input ends: caller.py KIND ADDRESS,ADDRESS...
 
 It prints "calling" after the first response, and at the end the result as JSON. It runs in a folder
-with the generated package, and with the code of the manual in page.py.
+with the generated package, and with routers.py of examples/python-grpc.
 """
 
 import itertools
@@ -40,9 +40,9 @@ def generated(options, wait=False):
 
 def manual():
     """Each call publishes a number, and must receive exactly that number next."""
-    import page
+    import routers as example
 
-    worker = multiprocessing.get_context("fork").Process(target=page.publish, args=["room:fork", "n", {}], daemon=True)
+    worker = multiprocessing.get_context("fork").Process(target=example.publish, args=["room:fork", "n", {}], daemon=True)
     worker.start()
     worker.join(60)
     assert worker.exitcode == 0, "a process that was forked after the import cannot publish"
@@ -51,13 +51,13 @@ def manual():
     numbers = itertools.count()
 
     def read():
-        for message in page.subscribe("room:page", since=""):
+        for message in example.subscribe("room:page", since=""):
             received.put(message and json.loads(message.payload.json))
 
     def call():
         sent = {"n": next(numbers)}
         for _ in range(2):
-            page.publish("room:page", "n", sent, key=f"number-{sent['n']}")
+            example.publish("room:page", "n", sent, key=f"number-{sent['n']}")
         got = received.get(timeout=60)
         assert got == sent, f"published {sent}, but received {got}"
 

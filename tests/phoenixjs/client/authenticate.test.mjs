@@ -73,7 +73,7 @@ async function interrupt(member, offline) {
   await eventually("the next join", () => member.joins > joins);
 }
 
-const guide = ["tokens.md", "reference/token-details.md"].map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8")).join("");
+const guide = readFileSync(new URL("../../../docs/tokens.md", import.meta.url), "utf8");
 const block = (text) => [...guide.matchAll(/```js\n([^]*?)```/g)].map((match) => match[1]).find((code) => code.includes(text));
 const lines = block("skein:token_expired");
 const ways = {

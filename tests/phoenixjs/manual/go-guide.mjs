@@ -1,4 +1,4 @@
-// Follows docs/go.md with PostgreSQL and Chromium, and checks the result of each step. tests/outbox runs this file.
+// Follows docs/go.md and examples/go-postgres with PostgreSQL and Chromium. tests/outbox runs this file.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -24,7 +24,7 @@ let postgres, ada, bob;
 let failed = false;
 
 const sql = (statement) => reader.run(`psql chat -Atc "${statement}"`);
-const restartSkein = () => reader.restartSkein(reader.commands(1)[1].trim().split("\n").at(-1));
+const restartSkein = () => reader.restartSkein(reader.commands("createdb chat\n").trim().split("\n").at(-1));
 const logIn = (user) => browser.page(`http://${host}:8000/login/${user}`);
 
 async function startPostgres() {
@@ -54,12 +54,6 @@ function connect(t, token) {
   return client;
 }
 
-async function build(number) {
-  reader.save(number);
-  await reader.restartApp();
-  await Promise.all([ada?.reload(), bob?.reload()]);
-}
-
 function step(name, body) {
   test(name, async (t) => {
     if (failed) return t.skip("an earlier step has failed");
@@ -81,19 +75,17 @@ after(async () => {
 step("the project starts, and signs tokens", async () => {
   await startPostgres();
   await reader.createProject();
-  reader.save(1);
-  await reader.restartSkein(reader.commands(1)[1]);
+  await reader.restartSkein(reader.commands("createdb chat\n"));
+  await reader.restartApp();
 
-  await build(2);
-  assert.match(await reader.run(reader.commands(2)[1]), /^{"token":"eyJ/);
+  assert.match(await reader.run(reader.commands("8000/token")), /^{"token":"eyJ/);
   assert.doesNotMatch(await reader.run(`curl -i -b user=ada http://${host}:8000/token`), /set-cookie/i);
 });
 
 step("a publish reaches the page", async () => {
-  await build(3);
   ada = await logIn("ada");
   await eventually("Ada has joined, and sees a wave", async () => {
-    await reader.run(reader.commands(3)[0]);
+    await reader.run(reader.commands("/wave/"));
     return (await ada.textContent("#notice")) === "Welcome";
   });
   await shows(ada, "inbox", "Waves from bob");
@@ -108,7 +100,6 @@ step("the inbox has a wave that it missed during a restart", async () => {
 });
 
 step("only members join", async () => {
-  await build(4);
   const eve = await logIn("eve");
   await shows(eve, "online", "not your room");
   await eve.close();
@@ -124,7 +115,6 @@ async function post(text) {
 }
 
 step("messages are checked and stored, and a bug fails only its message", async () => {
-  await build(5);
   await shows(ada, "status", "current");
   await sql("ALTER TABLE messages ADD CHECK (text <> 'a bug')");
   await post("my password");
@@ -171,16 +161,14 @@ for (const [outage, signal, seconds, error] of [
 }
 
 step("the query follows its table", async () => {
-  await build(6);
   await shows(ada, "members", "Members: ada,bob");
-  await reader.run(reader.commands(6)[0]);
+  await reader.run(reader.commands("INSERT INTO members"));
   await shows(ada, "members", "Members: ada,bob,eve");
 });
 
 step("a removed member loses the room, and can return", async () => {
-  await build(7);
   await shows(bob, "status", "current");
-  const [remove] = reader.commands(7);
+  const remove = reader.commands("-X DELETE");
   assert.equal(await reader.run(remove.replace("user=ada", "user=eve")), "forbidden\n");
   await reader.run(remove);
   await shows(bob, "online", "not your room");
@@ -203,7 +191,7 @@ step("a banned user cannot return with the old token, or without one", async (t)
   const news = kept.join("news");
   await eventually("Eve has joined", () => news.state === "joined");
 
-  const [, ban] = reader.commands(7);
+  const ban = reader.commands("/bans/");
   assert.equal(await reader.run(ban.replace("user=ada", "user=bob")), "forbidden\n");
   await reader.run(ban);
   await eventually("the old token is refused", () => kept.refusal === "no access");
@@ -214,14 +202,13 @@ step("a banned user cannot return with the old token, or without one", async (t)
 });
 
 step("a redaction reaches the pages and the history", async () => {
-  await build(8);
   await shows(ada, "status", "current");
 
   // The restart of the previous step has emptied the history.
   const quote = { topic: "room:lobby", event: "quote", payload: { text: "my password" } };
   await reader.run(`curl http://${host}:5002/v1/publish -d '${JSON.stringify(quote)}'`);
 
-  const [redact] = reader.commands(8);
+  const redact = reader.commands("/redact");
   assert.match(await reader.run(redact.replace("user=ada", "user=eve")), /^forbidden.*my password/s);
 
   const [, history] = (await reader.run(redact)).split("\n");
@@ -244,11 +231,8 @@ step("one trace leads through the app", async (t) => {
     return [...exported.matchAll(span)].map(([, trace]) => trace);
   };
 
-  reader.save(9);
-  reader.insert("main.go", "// Add tracing here.", "startTracing(ctx)");
-  const [skein, app] = reader.commands(9);
-  await reader.restartSkein(skein);
-  await reader.restartApp(app);
+  await reader.restartSkein(reader.commands("--trace-ratio"));
+  await reader.restartApp(reader.commands("OTEL_SERVICE_NAME"));
   await post("traced");
 
   const isComplete = (trace) => ["edge push", "edge deliver"].every((name) => tracesOf(name).includes(trace));
@@ -256,8 +240,7 @@ step("one trace leads through the app", async (t) => {
 });
 
 step("the app's test passes", async () => {
-  reader.save(10);
-  assert.match(await reader.run(reader.commands(10)[0]), /^ok\s+chat/m);
+  assert.match(await reader.run(reader.commands("createdb chat_test")), /^ok\s+chat/m);
   assert.deepEqual(browser.complaints.filter((text) => text.startsWith("exception")), []);
 });
 

@@ -1,9 +1,9 @@
-// A reader of docs/go.md, who saves its blocks and runs its commands in a new folder beside the checkout.
+// A reader of docs/go.md, who copies its example to a new folder beside the checkout, and runs the commands.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, copyFileSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { copyFileSync, globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { promisify } from "node:util";
 import { binaries, host } from "../lib/fleet.mjs";
@@ -13,7 +13,8 @@ import { eventually } from "../lib/wait.mjs";
 export const root = path.join(import.meta.dirname, "../../..");
 
 // The ports stay as they are printed, on a loopback address that only this process uses.
-const page = readFileSync(path.join(root, "docs/go.md"), "utf8").replaceAll("127.0.0.1", host);
+const read = (file) => readFileSync(file, "utf8").replaceAll("127.0.0.1", host);
+const pages = ["docs/go.md", "examples/go-postgres/README.md"].map((page) => read(path.join(root, page))).join("");
 const compileTime = 15 * 60_000;
 
 export class Reader {
@@ -34,51 +35,21 @@ export class Reader {
     };
   }
 
-  /** @type {(number: number) => { language: string, code: string }[]} */
-  #blocks(number) {
-    const section = page.split("\n## ").find((text) => text.startsWith(`${number}. `));
-    return [...section.matchAll(/```(\w+)\n(.*?)```/gs)].map(([, language, code]) => ({ language, code }));
-  }
-
-  /** @type {(number: number) => string[]} returns the shell blocks of a step */
-  commands(number) {
-    return this.#blocks(number).filter(({ language }) => language === "sh").map(({ code }) => code);
+  /** @type {(text: string) => string} returns the only shell block that contains a text */
+  commands(text) {
+    const found = [...pages.matchAll(/```sh\n(.*?)```/gs)].map(([, code]) => code).filter((code) => code.includes(text));
+    assert.equal(found.length, 1, `blocks with ${text}`);
+    return found[0];
   }
 
   async createProject() {
     symlinkSync(root, path.join(this.#projects, "skein"));
-    await this.run(this.commands(1)[0], this.#projects);
+    await this.run(this.commands("cp -R"), this.#projects);
+    for (const file of globSync(path.join(this.#folder, "{*.go,*.yaml,static/*.html}"))) writeFileSync(file, read(file));
 
     // With Skein's versions, the result does not depend on the day, and Go has compiled the libraries already.
     const libraries = /(?<=^\t)(github.com\/(jackc|golang-jwt)|go.opentelemetry.io)\/\S+ \S+/gm;
     this.versions = readFileSync(path.join(root, "go.mod"), "utf8").match(libraries);
-  }
-
-  /** @type {(number: number) => void} puts the code of a step where the page says */
-  save(number) {
-    for (const { language, code } of this.#blocks(number)) {
-      const name = code.match(/^(?:\/\/|--|#|<!--) (\S+\.\w+)/)?.[1];
-      if (name) writeFileSync(path.join(this.#folder, name), code);
-      else if (language === "js") appendFileSync(path.join(this.#folder, "static/chat.js"), code);
-      else if (code.includes("mux.Handle")) this.insert("main.go", "// Add routes here.", code);
-      else if (code.includes("handler.On")) this.insert("main.go", "// Add handlers here.", code);
-      else if (code.includes("tracer.Start")) this.insert("messages.go", "d draft) error {", code);
-      else if (language === "yaml") this.replace("skein.yaml", "connect: token\n", code);
-      else assert.equal(language, "sh", `no place for ${code}`);
-    }
-  }
-
-  /** @type {(name: string, after: string, code: string) => void} */
-  insert(name, after, code) {
-    this.replace(name, after, `${after}\n${code}`);
-  }
-
-  /** @type {(name: string, old: string, code: string) => void} */
-  replace(name, old, code) {
-    const file = path.join(this.#folder, name);
-    const text = readFileSync(file, "utf8");
-    assert.ok(text.includes(old), `${name} lacks ${old}`);
-    writeFileSync(file, text.replace(old, () => code));
   }
 
   /** @type {(commands: string, cwd?: string) => Promise<string>} */
@@ -91,7 +62,7 @@ export class Reader {
   }
 
   /** @type {(commands?: string) => Promise<void>} */
-  async restartApp(commands = this.commands(2)[0]) {
+  async restartApp(commands = this.commands("go mod tidy")) {
     await this.run(`go mod edit ${this.versions.map((line) => `-require ${line.replace(" ", "@")}`).join(" ")}`);
     copyFileSync(path.join(root, "go.sum"), path.join(this.#folder, "go.sum"));
     await this.#restart("app", commands, () => fetch(`http://${host}:8000/token`).catch(() => false));

@@ -26,7 +26,7 @@ const fleet = new Fleet({
   config: [
     "connect: open",
     `token_secrets: ${keyFile}`,
-    block("cors.md", "check_origin:"),
+    block("rules.md", "check_origin:"),
     block("limits.md", "pushes_per_second:"),
     'namespaces: [{topics: "room:*", join: open, push: relay}]',
   ].join("\n"),

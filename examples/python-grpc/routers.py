@@ -1,24 +1,5 @@
-# Python with gRPC
+"""Publishes and subscribes over gRPC while routers restart or fail."""
 
-Most Python backends should use [the package `skein-mesh`](python.md). If your routers serve only gRPC, this page generates a client, and connects it to all of them. The same channel options apply to Ruby, PHP and C++, which use the same gRPC core library.
-[Generated gRPC clients](grpc-clients.md) explains them, and the [environment variables](grpc-clients.md#address-and-credentials).
-
-## Generate the client
-
-Install `grpcio` and `grpcio-tools` with pip; the generator of Debian 12 is too old. With a checkout of Skein in `../skein`, run this in your project:
-
-```sh
-python3 -m grpc_tools.protoc -I ../skein/proto --python_out=. --grpc_python_out=. \
-  skein/router/v1/router.proto skein/presence/v1/presence.proto skein/payload/v1/payload.proto
-cp ../skein/proto/skein/router/v1/service_config.json .
-```
-
-This creates the package `skein`, and copies the [service config](grpc-clients.md#the-service-config). The comments in [router.proto](../proto/skein/router/v1/router.proto) and [presence.proto](../proto/skein/presence/v1/presence.proto) describe each call and its errors.
-For a [handler](grpc-handlers.md), add `skein/handler/v1/handler.proto` to the first command, and give your server the option `("grpc.max_receive_message_length", 16 * 2**20)`.
-
-## Connect
-
-```python
 import functools
 import json
 import logging
@@ -65,15 +46,8 @@ def router() -> router_pb2_grpc.RouterServiceStub:
         grpc.access_token_call_credentials(os.environ["SKEIN_API_KEY"].strip()),
     )
     return router_pb2_grpc.RouterServiceStub(grpc.secure_channel(os.environ["SKEIN_TARGET"], credentials, OPTIONS))
-```
 
-The target can also be a list, as in `ipv4:10.0.0.1:5000,10.0.0.2:5000`. For `skein dev --grpc 127.0.0.1:5000`, use `grpc.insecure_channel("127.0.0.1:5000", OPTIONS)` without credentials.
 
-A channel does not survive a fork: calls in the child hang, even beyond their timeout. That is why `router` creates it at the first call. With Celery, Gunicorn or uWSGI, make calls only in tasks and requests, and never at import.
-
-## Publish
-
-```python
 # gRPC and proxies report a failed router with any of these codes.
 TEMPORARY = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "UNKNOWN", "INTERNAL", "CANCELLED"}
 
@@ -100,15 +74,8 @@ def publish(topic: str, event: str, payload: dict[str, object], key: str = "") -
                 raise
         pause(failures)
         failures += 1
-```
 
-Call it as `publish("room:1", "message", {"text": "Hello"})`. If a job can run twice, pass a `key` that you derive from its data, so that it publishes once. The function needs [a topic with a history](grpc-clients.md#retry-a-publish).
 
-## Subscribe
-
-This loop follows a topic or a prefix, and [misses nothing while routers restart](subscribing.md):
-
-```python
 # After these codes, another subscription would fail too.
 FINAL = {"INVALID_ARGUMENT", "UNAUTHENTICATED", "PERMISSION_DENIED", "UNIMPLEMENTED"}
 
@@ -155,22 +122,3 @@ def subscribe(pattern: str, since: str | None = None) -> Iterator[router_pb2.Mes
             logging.warning("subscribing again after %s: %s", error.code().name, error.details())
         pause(failures)
         failures += 1
-```
-
-Read it with `for message in subscribe("room:*")`. The JSON text is in `message.payload.json`. It yields `None` at the start, and whenever messages may have been lost; fetch the current state from your primary database then.
-
-To [miss nothing after a crash](subscribing.md#resume-a-topic-after-a-crash) either, name a single topic with a history, as in `subscribe("room:1", since="")`. If `since` is a cursor that you have stored, the loop continues after it, and yields `None` only after a loss.
-
-In Ruby, this loop and the one for publishes must rescue `GRPC::Core::CallError` as well as `GRPC::BadStatus`, and try again. Ruby raises it when a proxy without a router responds with an HTML page and status 503.
-
-## Try a call with grpcurl
-
-Routers describe their services, so [grpcurl](https://github.com/fullstorydev/grpcurl) needs no files. Unlike over HTTP, the payload is a JSON string in the field `json`:
-
-```sh
-grpcurl -cacert "$SKEIN_TLS_CA" -authority skein.internal -H "Authorization: Bearer $SKEIN_API_KEY" \
-  -d '{"topic": "room:1", "event": "message", "payload": {"json": "{\"text\": \"Hello\"}"}}' \
-  127.0.0.1:5000 skein.router.v1.RouterService/Publish
-```
-
-The response has the `owner` of the topic, and the `cursor` of the message. For `skein dev`, replace the options of the first line with `-plaintext`.
