@@ -15,6 +15,7 @@ import (
 
 // unscheduled has the folders whose tests run only by hand, with the reason.
 var unscheduled = map[string]string{
+	"examples/go-postgres":   "it is a module of its own, whose test TestGoGuide runs in a copy",
 	"tests/bench":            "its tests print measurements, which need a quiet machine",
 	"tests/internal/sockets": "its test prints measurements, which take long in an emulator",
 }

@@ -29,7 +29,9 @@ func TestFixturesOfTestYourApp(t *testing.T) {
 	if err := os.Symlink(filepath.Join(process.Root(), "tests/phoenixjs/node_modules"), filepath.Join(dir, "node_modules")); err != nil {
 		t.Fatal(err)
 	}
-	for command, passed := range map[string]string{"node --test orders.test.mjs": `pass 1\n`, "python3 -m unittest": `Ran 1 test`} {
+
+	const nodeTest = "orders.test.mjs"
+	for command, passed := range map[string]string{"node --test " + nodeTest: `pass 1\n`, "python3 -m unittest": `Ran 1 test`} {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		cmd := exec.CommandContext(ctx, "sh", "-c", "exec "+command)
 		cmd.Dir, cmd.WaitDelay = dir, process.Patience
