@@ -16,6 +16,8 @@ import grpc
 from skein.payload.v1.payload_pb2 import Payload
 from skein.router.v1 import router_pb2, router_pb2_grpc
 
+logger = logging.getLogger(__name__)
+
 # If the fleet tolerates pauses of a router, the waits below grow by the same amount.
 EXTRA = int((os.getenv("SKEIN_FAILURE_TIMEOUT") or "3s").removesuffix("s")) - 3
 if not 0 <= EXTRA <= 17:
@@ -119,6 +121,6 @@ def subscribe(pattern: str, since: str | None = None) -> Iterator[router_pb2.Mes
         except grpc.RpcError as error:
             if error.code().name in FINAL:
                 raise
-            logging.warning("subscribing again after %s: %s", error.code().name, error.details())
+            logger.warning("subscribing again after %s: %s", error.code().name, error.details())
         pause(failures)
         failures += 1

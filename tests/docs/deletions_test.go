@@ -128,6 +128,7 @@ func newTrial(t *testing.T, app *application, options *yaml.Node) *trial {
 	})
 
 	has := func(key string) bool { return valueOf(options, key) != nil }
+	r.completion = []string{"SKEIN_HANDLER_CALLS=8"} // it does not decide about access
 	r.listsTopics = has("namespaces")
 	if !r.listsTopics {
 		r.topics = append(r.topics, "staff")
