@@ -20,7 +20,7 @@ const (
 	joinLimit    = 15 * time.Second
 )
 
-// page is a client that resumes as in docs/reference/resume-protocol.md. Like plain phoenix.js, it accepts
+// page is a client that resumes as in docs/compatibility.md. Like plain phoenix.js, it accepts
 // every frame, so it hides no fault of an edge.
 type page struct {
 	ledger  *ledger

@@ -1,4 +1,4 @@
-// Runs the Kotlin examples of clients/kotlin/README.md and docs/mobile-apps.md, with their stores in real files.
+// Runs the Kotlin examples of clients/kotlin/README.md and examples/courier, with their stores in real files.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";

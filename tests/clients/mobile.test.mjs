@@ -115,10 +115,8 @@ function app({ driver }, user, url, positions = listPositions) {
   return { tell, events, all: (kind) => events.filter(({ event }) => event === kind) };
 }
 
-test("the pages show the examples as they are", () => {
-  for (const [page, example] of [["docs/mobile-apps.md", "courier"], ["docs/mobile-apps.md", "fleet_map"], ["clients/dart/README.md", "main"]]) {
-    assert.ok(read(page).includes(`\`\`\`dart\n${read(`clients/dart/example/${example}.dart`)}\`\`\``), `${page} must contain example/${example}.dart`);
-  }
+test("the README shows its example as it is", () => {
+  assert.ok(read("clients/dart/README.md").includes(`\`\`\`dart\n${read("clients/dart/example/main.dart")}\`\`\``));
 });
 
 test("the example of the README sends and receives", async (t) => {

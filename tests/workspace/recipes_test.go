@@ -23,7 +23,8 @@ func TestRecipesQuoteTheExample(t *testing.T) {
 	for _, recipe := range []struct{ page, text, example string }{
 		{"docs/never-miss-a-message.md", chat, "examples/workspace/"},
 		{"docs/streamed-answers.md", read("docs/streamed-answers.md"), "examples/ai-chat/"},
-		{"docs/ai-tools.md", read("docs/ai-tools.md"), "examples/ai-chat/"},
+		{"examples/ai-chat/guide.md", read("examples/ai-chat/guide.md"), "examples/ai-chat/"},
+		{"examples/ai-chat/tools.md", read("examples/ai-chat/tools.md"), "examples/ai-chat/"},
 		{"examples/ai-chat/README.md", model, "examples/ai-chat/"},
 	} {
 		page, text := recipe.page, recipe.text

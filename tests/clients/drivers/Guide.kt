@@ -1,6 +1,8 @@
 package io.github.skeinmesh.driver.guide
 
 import io.github.skeinmesh.client.FileStore
+import io.github.skeinmesh.courier.Courier
+import io.github.skeinmesh.courier.Jobs
 import kotlinx.coroutines.channels.Channel
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.launch
@@ -9,11 +11,9 @@ import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.int
 import kotlinx.serialization.json.jsonObject
 import kotlinx.serialization.json.jsonPrimitive
-import mobileapps.Courier
-import mobileapps.Jobs
 import java.io.File
 
-/** Runs the courier of docs/mobile-apps.md, who sends positions and delivers each job at once. The first save fails. */
+/** Runs the courier of examples/courier, who sends positions and delivers each job at once. The first save fails. */
 fun main(args: Array<String>): Unit = runBlocking {
     val (url, token) = args
     val open = Channel<Int>(Channel.UNLIMITED)

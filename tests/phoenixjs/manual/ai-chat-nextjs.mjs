@@ -1,5 +1,5 @@
-// Follows docs/ai-nextjs.md in an empty Next.js app, and uses the result in Chromium. tests/workspace runs it, and has
-// the packages that the guide installs.
+// Follows examples/ai-chat/nextjs.md in an empty Next.js app, and uses the result in Chromium. tests/workspace runs it,
+// and has the packages that the guide installs.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -16,7 +16,7 @@ import { addresses, binaries, host } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 import { counted, Device, photo, responds } from "./ai-chat-app.mjs";
 
-const guide = "docs/ai-nextjs.md";
+const guide = "examples/ai-chat/nextjs.md";
 const root = path.join(import.meta.dirname, "../../..");
 const [install, copy, prepare, serve, work, develop] = blocks(guide, "sh");
 

@@ -1,5 +1,5 @@
-// Builds both trackers of docs/django-and-rails.md from its blocks, and uses them in Chromium. tests/outbox runs this
-// file. PYTHON selects another Django.
+// Builds both trackers of docs/django-and-rails.md from its blocks and examples/tracker, and uses them in Chromium.
+// tests/outbox runs this file. PYTHON selects another Django.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -17,10 +17,13 @@ import { addresses, binaries, host } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 import { checkSessions } from "./session-checks.mjs";
 
-const languages = ["sh", "yaml", "python", "ruby", "jsx", "jinja", "erb"];
-const [[configure, generate, serve], [rules], python, ruby, [tracker, ...newLines], [djangoTag], [railsTag]] = languages
-  .map((language) => blocks("docs/django-and-rails.md", language));
+const [[configure, generate, serve], [rules], [associations, railsRoutes]] =
+  ["sh", "yaml", "ruby"].map((language) => blocks("docs/django-and-rails.md", language));
+const [[djangoPage], [djangoTag], [railsPage], [railsTag], newLines] =
+  ["python", "jinja", "ruby", "erb", "jsx"].map((language) => blocks("examples/tracker/README.md", language));
 const root = path.join(import.meta.dirname, "../../..");
+const example = (file) => readFileSync(path.join(root, "examples/tracker", file), "utf8");
+const tracker = example("Tracker.jsx");
 const folder = mkdtempSync(path.join(tmpdir(), "skein-trackers-"));
 const browser = new Browser();
 const env = { PATH: `${binaries}:${process.env.PATH}`, HOME: folder, PGHOST: folder, PGUSER: "app", LANG: "C.UTF-8" };
@@ -74,14 +77,14 @@ ALLOWED_HOSTS = ["*"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "django"}}`);
   writeFileSync("site_/cookies.py", `from .settings import *
 SESSION_ENGINE = "django.contrib.sessions.backends.signed_cookies"`);
-  writeFileSync("tracker/middleware.py", python[3]);
-  writeFileSync("tracker/models.py", python[0]);
+  writeFileSync("tracker/middleware.py", example("django/middleware.py"));
+  writeFileSync("tracker/models.py", example("django/models.py"));
   sh(`${manage} makemigrations tracker`);
-  writeFileSync("tracker/migrations/0002_live.py", python[1]);
+  writeFileSync("tracker/migrations/0002_live.py", example("django/0002_live.py"));
   mkdirSync("tracker/templates");
   writeFileSync("tracker/templates/project.html", template(djangoTag));
-  writeFileSync("site_/urls.py", `${python[2]}
-${python[4]}
+  writeFileSync("site_/urls.py", `${example("django/urls.py")}
+${djangoPage}
 from django.contrib import auth
 from django.http import HttpResponse
 from django.views.decorators.csrf import csrf_exempt
@@ -131,7 +134,7 @@ Project.objects.create(name="Website").members.add(ada); Project.objects.create(
 
 function rails(address) {
   sh("mkdir -p bin config db app/models app/controllers app/views/pages");
-  const [publicMethods, privateMethods] = ruby[3].split(/^ *private$/m);
+  const [publicMethods, privateMethods] = example("rails/api_controller.rb").split(/^ *private$/m);
   writeFileSync("config/application.rb", `
 require "rails"
 require "active_record/railtie"
@@ -154,7 +157,7 @@ end`);
     "config/environment.rb": 'require_relative "application"\nRails.application.initialize!',
     "config/database.yml": `development: {adapter: postgresql, database: rails, schema_search_path: public}
 test: {adapter: postgresql, database: rails_test}`,
-    "config/routes.rb": `Rails.application.routes.draw do\n${ruby[2]}
+    "config/routes.rb": `Rails.application.routes.draw do\n${railsRoutes}
       get "login/ada", to: "application#login"
       post "logout", to: "application#logout"
       get "page", to: "application#page"
@@ -163,7 +166,7 @@ test: {adapter: postgresql, database: rails_test}`,
     end`,
     "app/models/application_record.rb": "class ApplicationRecord < ActiveRecord::Base\nself.abstract_class = true\nend",
     "app/controllers/api_controller.rb": `${publicMethods}end`,
-    "app/controllers/pages_controller.rb": ruby[4],
+    "app/controllers/pages_controller.rb": railsPage,
     "app/views/pages/project.html.erb": template(railsTag),
     "app/controllers/application_controller.rb": `class ApplicationController < ActionController::Base
       skip_forgery_protection
@@ -189,10 +192,10 @@ test: {adapter: postgresql, database: rails_test}`,
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(name, text, { mode: 0o755 });
   sh(`bin/rails generate model User name:text\n${generate}`);
-  for (const [, line, model] of ruby[0].matchAll(/(.*)# (\w+)/g)) {
+  for (const [, line, model] of associations.matchAll(/(.*)# (\w+)/g)) {
     edit(`app/models/${model.toLowerCase()}.rb`, /^end/m, `${line}\nend`);
   }
-  edit(`db/migrate/${readdirSync("db/migrate").sort().at(-1)}`, /def change\s+end/, () => ruby[1]);
+  writeFileSync(`db/migrate/${readdirSync("db/migrate").sort().at(-1)}`, example("rails/live.rb"));
   sh("bin/rails db:migrate; bin/rails db:rollback; bin/rails db:migrate db:test:prepare");
   const topics = "ActiveRecord::Base.connection.select_values(%(SELECT topic FROM skein.skein_outbox))";
   assert.equal(sh(`bin/rails runner -e test 'Project.create!; puts ${topics}'`), "project:1\n");

@@ -89,7 +89,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
 
   test(`resuming without the package: ${version}`, async (t) => {
     const reload = t.mock.fn();
-    const { room } = run("docs/reference/resume-protocol.md", "let cursor", { socket: sockets(t)(), reload }, "room");
+    const { room } = run("docs/compatibility.md", "let cursor", { socket: sockets(t)(), reload }, "room");
     const { seen } = new Member(room, ["message"]);
     await resumes(room, reload, () => seen.map(([, { id }]) => id));
   });

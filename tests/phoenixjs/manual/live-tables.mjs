@@ -28,7 +28,7 @@ const [text, recipes] = [read("live-tables.md"), read("query-recipes.md")];
 const [[rules], [schema], [claim, routes, announce], [script]] =
   ["yaml", "sql", "python", "js"].map((language) => blocks("docs/live-tables.md", language));
 const [names] = blocks("docs/query-recipes.md", "sql");
-const [tanStackScript] = blocks("docs/tanstack-query.md", "js");
+const tanStackScript = blocks("docs/react.md", "js").find((code) => code.includes("queryClient"));
 const supabaseScript = blocks("docs/supabase.md", "js").find((code) => code.includes("refetch"));
 const [, supabaseNamespace, supabaseTopic] =
   read("supabase.md").match(/namespace `(realtime.*?)`, and pass the topic `(.*?)`/);

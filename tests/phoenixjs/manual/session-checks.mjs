@@ -1,4 +1,4 @@
-// Checks the rule of docs/sessions.md against an app that has these additions:
+// Checks the rule for sessions in docs/edits-and-logouts.md against an app that has these additions:
 //
 // - /login/ada?seconds=N logs in with that idle timeout, POST /logout logs out, and /page is an ordinary page.
 // - A request with ?hold=FILE creates that file after it has read its session, and waits until the file is gone.

@@ -1,4 +1,4 @@
-// The recipe of docs/tanstack-query.md with an infinite query, a scripted edge and a mocked clock.
+// The recipe for TanStack Query in docs/react.md, with an infinite query, a scripted edge and a mocked clock.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { InfiniteQueryObserver, QueryClient } from "@tanstack/query-core";
 import { Site } from "../../../clients/js/src/testing/scripted-query.mjs";
 import { blocks, evaluate } from "../lib/blocks.mjs";
 
-const [recipe] = blocks("docs/tanstack-query.md", "js");
+const recipe = blocks("docs/react.md", "js").find((code) => code.includes("queryClient"));
 
 // The data changes at 1,000 ms, its refetch is due at 1,600 ms, and each request takes a second.
 for (const clicks of [[0], [900], [1500], [1700], [2500], [1700, 3000, 4500, 6000]]) {

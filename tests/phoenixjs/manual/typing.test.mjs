@@ -1,4 +1,5 @@
-// The configuration and the script of docs/typing-indicators.md, with real processes and the pages' own clocks.
+// The configuration and the script of the typing indicator in docs/presence.md, with real processes and the pages'
+// own clocks.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
@@ -9,7 +10,8 @@ import { Fleet } from "../lib/fleet.mjs";
 import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
-const [[rules], [script]] = ["yaml", "js"].map((language) => blocks("docs/typing-indicators.md", language));
+const block = (language) => blocks("docs/presence.md", language).find((code) => code.includes("typing"));
+const [rules, script] = [block("yaml"), block("js")];
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config: rules.replace("token.key", keyFile) });
 before(() => fleet.start());
 after(() => fleet.stop());

@@ -1,6 +1,6 @@
 // The judge's rule that a page is prompt again when the trouble has ended. Hours pass here, so the time is virtual.
 // The usual pause is the longest one that the same pages have without any trouble. The numbers of loads are those of
-// docs/reference/queries-and-lists.md. SKEIN_SEED is the first seed, and SKEIN_RUNS the number of seeds.
+// docs/decisions/0047-live-queries.md. SKEIN_SEED is the first seed, and SKEIN_RUNS the number of seeds.
 // The seeds 1 and 9 pass. The seeds 2 and 7 fail for a half busy topic whose network is uneven by 1 s: after a stall
 // that delays a load and its retry, up to 6% of the pauses are late, while the page still remembers that stall.
 
