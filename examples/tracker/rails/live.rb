@@ -1,5 +1,5 @@
 # Creates the outbox and the triggers. Each argument of skein.changed is a topic, with columns in braces.
-class Live < ActiveRecord::Migration[7.0]
+class Live < ActiveRecord::Migration[6.1]
   def up
     path = select_value("SHOW search_path")
     execute "CREATE SCHEMA IF NOT EXISTS skein; SET LOCAL search_path = skein"
