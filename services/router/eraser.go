@@ -145,7 +145,7 @@ func (e eraser) EraseHistory(
 	}
 
 	rivals := e.rivals() // first, because one can return at any time
-	head, err := e.router.exchange.ClearHistory(ctx, topic)
+	head, err := e.router.exchange.Histories.Clear(ctx, topic)
 	if err != nil {
 		causes = append(causes, err.Error())
 	}
@@ -185,7 +185,7 @@ func (e eraser) rivals() []string {
 		return nil
 	}
 
-	ids := append(e.router.exchange.Rivals(), e.router.split.Groups.Rivals()...)
+	ids := append(e.router.exchange.Absence.Rivals(), e.router.split.Groups.Rivals()...)
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }

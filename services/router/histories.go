@@ -66,7 +66,7 @@ func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) e
 		if current.History(topic) != nil || next.History(topic) == nil {
 			return false
 		}
-		own, agrees := r.exchange.OwnerAgrees(topic)
+		own, agrees := r.exchange.Histories.OwnerAgrees(topic)
 		if agrees && !own {
 			ofOthers[topic] = true
 		}
@@ -76,7 +76,7 @@ func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) e
 	if err == nil && len(ofOthers) > 0 {
 		wait.Sleep(ctx, rulesTime) // if ctx ends, the next call fails
 		err = store.Invalidate(ctx, func(topic string) bool {
-			_, agrees := r.exchange.OwnerAgrees(topic)
+			_, agrees := r.exchange.Histories.OwnerAgrees(topic)
 			return agrees && ofOthers[topic]
 		})
 	}
@@ -99,14 +99,14 @@ func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 	defer cancel()
 	removed := func(topic string) bool { return before.History(topic) != nil && current.History(topic) == nil }
 	// The last appends would issue cursors after the gap.
-	for r.exchange.Appends(removed) {
+	for r.exchange.Histories.Appends(removed) {
 		if !wait.Sleep(ctx, step) {
 			break
 		}
 	}
 
 	err := store.Invalidate(ctx, func(topic string) bool {
-		_, agrees := r.exchange.OwnerAgrees(topic)
+		_, agrees := r.exchange.Histories.OwnerAgrees(topic)
 		return agrees && removed(topic)
 	})
 	if err != nil {

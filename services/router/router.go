@@ -169,7 +169,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		Stored: deps.store != nil, Unknown: r.unknown.Load, Log: tel.Log,
 	}
 
-	r.split = entrance.NewSplitGuard(deps.Membership, x, tel.Log, r.started)
+	r.split = entrance.NewSplitGuard(deps.Membership, x.Absence, tel.Log, r.started)
 	if sites != nil {
 		r.split.Groups.Sites = sites.state
 	}

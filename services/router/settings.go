@@ -68,7 +68,7 @@ func (r *Router) Reload(ctx context.Context, cfg Config) error {
 	}
 
 	before := r.settings.Swap(next)
-	r.exchange.SetHistories(next.topics.HistoryLimits(), cfg.historyRules(next.topics, r.deps.store != nil))
+	r.exchange.Histories.Reload(next.topics.HistoryLimits(), cfg.historyRules(next.topics, r.deps.store != nil))
 	replaceKeys()
 
 	r.node.Share(sharedHistories, next.topics.HistoryTopics())

@@ -70,6 +70,6 @@ func (d Deps) redisDialer() redis.Dialer {
 
 // keepRules records in the store which topics have a history, until ctx ends.
 func (r *Router) keepRules(ctx context.Context) error {
-	r.deps.keeper.Keep(ctx, historyrules.Router{Topics: r.topics, Agreed: r.exchange.RulesAgree, Started: r.started})
+	r.deps.keeper.Keep(ctx, historyrules.Router{Topics: r.topics, Agreed: r.exchange.Histories.RulesAgree, Started: r.started})
 	return nil
 }

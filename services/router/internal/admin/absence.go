@@ -11,7 +11,7 @@ import (
 
 // ConfirmOff implements skein.admin.v1.
 func (s *Server) ConfirmOff(_ context.Context, req *adminv1.ConfirmOffRequest) (*adminv1.ConfirmOffResponse, error) {
-	confirmed, absent, err := s.exchange.ConfirmOff(req.GetRouters(), req.GetAll())
+	confirmed, absent, err := s.exchange.Absence.ConfirmOff(req.GetRouters(), req.GetAll())
 	if err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}

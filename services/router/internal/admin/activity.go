@@ -12,7 +12,7 @@ const maxListed = 20
 
 // activity returns what this router did.
 func (s *Server) activity() *fleetv1.RouterActivity {
-	a := &fleetv1.RouterActivity{Topics: uint64(max(s.exchange.OwnTopics(), 0)), PublishRate: new(s.exchange.PublishRate())}
+	a := &fleetv1.RouterActivity{Topics: uint64(max(s.exchange.OwnTopics(), 0)), PublishRate: new(s.exchange.Traffic.Rate())}
 	for _, queued := range []map[string]int{s.edges.Queued(), s.peers.Queued()} {
 		for receiver, bytes := range queued {
 			if bytes > 0 {
@@ -26,7 +26,7 @@ func (s *Server) activity() *fleetv1.RouterActivity {
 	})
 	a.Queues = a.GetQueues()[:min(len(a.GetQueues()), maxListed)]
 
-	for _, t := range s.exchange.Busiest(maxListed) {
+	for _, t := range s.exchange.Traffic.Busiest(maxListed) {
 		a.BusiestTopics = append(a.BusiestTopics, &fleetv1.BusyTopic{Topic: t.Topic, Messages: t.Messages, Deliveries: t.Deliveries})
 	}
 	return a

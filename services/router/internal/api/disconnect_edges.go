@@ -61,7 +61,7 @@ func (s *Server) disconnect(ctx context.Context, what *meshv1.Disconnect) (close
 }
 
 func (d *disconnection) toItsEdge(ctx context.Context) error {
-	targets, err := d.server.exchange.DisconnectTargets()
+	targets, err := d.server.exchange.Disconnects.Targets()
 	if err != nil {
 		return d.rejection(err)
 	}
@@ -91,7 +91,7 @@ func (d *disconnection) toAllEdges(ctx context.Context) error {
 
 	confirmed := publish.Edges{}
 	for {
-		remaining, err := s.exchange.CompleteDisconnect(d.tally, confirmed)
+		remaining, err := s.exchange.Disconnects.Complete(d.tally, confirmed)
 		if err != nil {
 			return d.rejection(err)
 		}
@@ -148,7 +148,7 @@ func (d *disconnection) callEdge(ctx context.Context, t fanout.Target) (response
 	}
 
 	req := &meshv1.RelayDisconnectRequest{
-		Edge: t.ID, Disconnect: d.what, Tally: d.tally, Earlier: s.exchange.Tallies().All(time.Now()),
+		Edge: t.ID, Disconnect: d.what, Tally: d.tally, Earlier: s.exchange.Disconnects.Latest.All(time.Now()),
 	}
 	for _, peer := range t.Relays {
 		response, err = s.callRelay(ctx, peer, req)
@@ -190,7 +190,7 @@ func (s *Server) callRelay(
 func (s *Server) RelayDisconnect(
 	ctx context.Context, req *meshv1.RelayDisconnectRequest,
 ) (*meshv1.RelayDisconnectResponse, error) {
-	s.exchange.LearnTallies(req.GetEarlier())
+	s.exchange.Disconnects.Learn(req.GetEarlier())
 
 	calling, cancel := attach.Within(ctx)
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
-	"github.com/skein-mesh/skein/services/router/internal/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/handover"
 )
 
@@ -21,7 +21,7 @@ type source struct {
 	*subscriber
 
 	server  *Server
-	handles []*exchange.Subscription
+	handles []*fanout.Subscription
 	named   []*feed // that need their first position; none if this source continues another one
 }
 

@@ -18,6 +18,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/internal/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/handover"
 )
 
@@ -182,7 +183,7 @@ func TestSubscriptionBeginsOrFailsWithoutLeavingAnything(t *testing.T) {
 			}
 			s := alone(brokenHistory{}, tc.state, sessions)
 			for n := tc.room; tc.room > 0 && n < exchange.MaxSubscriptions; n++ {
-				_, _ = s.exchange.Subscribe(exchange.Filter{Name: "full"}, &subscriber{})
+				_, _ = s.exchange.Subscribe(fanout.Filter{Name: "full"}, &subscriber{})
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()

@@ -15,7 +15,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
-	"github.com/skein-mesh/skein/services/router/internal/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/handover"
 )
 
@@ -92,7 +92,7 @@ func (s tokenlessStream) Send(resp *routerv1.SubscribeResponse) error {
 }
 
 // parse returns the filters of a request, and the feeds of its named topics.
-func (s *Server) parse(req *routerv1.SubscribeRequest) ([]exchange.Filter, []*feed, error) {
+func (s *Server) parse(req *routerv1.SubscribeRequest) ([]fanout.Filter, []*feed, error) {
 	filters, bad := filtersOf(req)
 	// filtersOf has already reported this limit. Returning here keeps feedsOf from processing an oversized list.
 	if len(req.GetTopics()) > maxPatterns {
@@ -148,14 +148,14 @@ func ended(ctx context.Context) error {
 }
 
 // filtersOf returns filters of which at most one matches a topic.
-func filtersOf(req *routerv1.SubscribeRequest) ([]exchange.Filter, problems) {
+func filtersOf(req *routerv1.SubscribeRequest) ([]fanout.Filter, problems) {
 	topics := req.GetTopics()
 	if n := len(topics); n == 0 || n > maxPatterns {
 		return nil, badField("topics", "must be 1 to %d, got %d; the pattern * matches all topics", maxPatterns, n)
 	}
 
 	var bad problems
-	filters := make([]exchange.Filter, 0, len(topics))
+	filters := make([]fanout.Filter, 0, len(topics))
 	for i, t := range topics {
 		name, prefix := strings.CutSuffix(t.GetPattern(), "*")
 		field := fmt.Sprintf("topics[%d].pattern", i)
@@ -164,15 +164,15 @@ func filtersOf(req *routerv1.SubscribeRequest) ([]exchange.Filter, problems) {
 		} else if len(name) > channel.MaxTopicLen {
 			bad = append(bad, badField(field, "must be at most %d bytes before the *, got %d", channel.MaxTopicLen, len(name))...)
 		}
-		filters = append(filters, exchange.Filter{Name: name, Prefix: prefix})
+		filters = append(filters, fanout.Filter{Name: name, Prefix: prefix})
 	}
 	return distinct(filters), bad
 }
 
 // distinct removes each filter whose topics another filter also matches. After sorting by
 // name, such a filter follows the filter that replaces it.
-func distinct(filters []exchange.Filter) []exchange.Filter {
-	slices.SortFunc(filters, func(a, b exchange.Filter) int {
+func distinct(filters []fanout.Filter) []fanout.Filter {
+	slices.SortFunc(filters, func(a, b fanout.Filter) int {
 		if a.Name == b.Name && a.Prefix != b.Prefix {
 			if a.Prefix {
 				return -1

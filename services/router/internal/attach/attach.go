@@ -100,7 +100,7 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 	newOverrides := choice.Changes(s.overrides.Get)
 	heartbeat := func() *meshv1.AttachResponse {
 		return &meshv1.AttachResponse{
-			Heartbeat: true, Overrides: newOverrides(), Rounds: s.exchange.Rounds(), Tallies: p.newTallies(),
+			Heartbeat: true, Overrides: newOverrides(), Rounds: s.exchange.Absence.Rounds(), Tallies: p.newTallies(),
 		}
 	}
 
@@ -164,14 +164,14 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 	x.Received() // Even a heartbeat shows that this router is not cut off.
 
 	// A new router can become ready once its edges have attached, so it must know the absent routers by then.
-	x.Witnessed(p.server.withinSite(m.GetAbsent()), m.GetRivals())
+	x.Absence.Learn(p.server.withinSite(m.GetAbsent()), m.GetRivals())
 	if p.edge == nil {
 		if err := p.attach(ctx, m.GetHello()); err != nil {
 			return err
 		}
 	}
 
-	x.LearnTallies(m.GetTallies())
+	x.Disconnects.Learn(m.GetTallies())
 	if m.GetReceived() != 0 {
 		p.kept.confirm(m.GetReceived())
 	}
@@ -180,7 +180,7 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 		if fanout.Begins(i) {
 			p.adopted(i.GetRouters())
 		}
-		view := x.Interest(p.edge, i)
+		view := p.edge.Interest(i)
 		if n == len(m.GetInterest())-1 { // the last acknowledgement covers all
 			p.acknowledge(m.GetInterest(), &meshv1.InterestAck{Seq: i.GetSeq(), View: view})
 		}
@@ -192,7 +192,7 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 	}
 
 	if m.GetFenced() != 0 {
-		x.Fenced(p.edge, m.GetFenced())
+		p.edge.Fenced(m.GetFenced())
 	}
 	for _, a := range m.GetResponses() {
 		p.calls.complete(a)
@@ -205,7 +205,7 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 
 // newTallies is part of every message, so no delivery can overtake a disconnect that the edge has missed.
 func (p *edgeStream) newTallies() []*meshv1.Tally {
-	return p.server.exchange.Tallies().Changes(&p.talliesSent, time.Now())
+	return p.server.exchange.Disconnects.Latest.Changes(&p.talliesSent, time.Now())
 }
 
 // adopted reports the view of the edge, unless this stream has ended.
@@ -272,9 +272,9 @@ func (p *edgeStream) close(ctx context.Context, reason error) {
 		p.server.exit(p)
 		p.calls.end()
 		if !closedByEdge(reason) { // The edge may only be paused.
-			p.server.exchange.StreamSilent(p.edge)
+			p.edge.StreamSilent()
 		}
-		p.server.exchange.StreamLost(p.edge)
+		p.edge.StreamLost()
 
 		level := slog.LevelInfo
 		if errors.Is(context.Cause(ctx), errReplaced) { // The edge is still attached. Every start of an edge does this.

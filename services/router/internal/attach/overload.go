@@ -85,7 +85,7 @@ func (p *edgeStream) pack(items []item) *meshv1.AttachResponse {
 	m := pack(items)
 	m.Tallies = p.newTallies()
 	if m.GetView() != nil { // a new edge must know of an absence that ends before the first heartbeat
-		m.Rounds = p.server.exchange.Rounds()
+		m.Rounds = p.server.exchange.Absence.Rounds()
 	}
 
 	for _, b := range m.GetDeliveries() {

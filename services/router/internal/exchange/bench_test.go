@@ -128,12 +128,12 @@ func (b *bench) attach(id string) (*exchange.Edge, *tap) {
 
 // lose breaks the stream of an edge, and waits until the router has given it up.
 func (b *bench) lose(e *exchange.Edge) {
-	b.StreamLost(e)
+	e.StreamLost()
 	b.after(fanout.AwayTime)
 }
 
 func (b *bench) announce(e *exchange.Edge, topics ...string) {
-	b.Interest(e, &meshv1.Interest{View: b.View().GetHash(), Reset_: true, Complete: true, Add: topics})
+	e.Interest(&meshv1.Interest{View: b.View().GetHash(), Reset_: true, Complete: true, Add: topics})
 }
 
 // wire is a link that records what it sends.
@@ -183,7 +183,7 @@ func (b *bench) accept(id string, origin publish.Origin) *exchange.Inbound {
 	return in
 }
 
-func (b *bench) subscribe(f exchange.Filter, sink fanout.Sink) *exchange.Subscription {
+func (b *bench) subscribe(f fanout.Filter, sink fanout.Sink) *fanout.Subscription {
 	b.t.Helper()
 	s, err := b.Subscribe(f, sink)
 	if err != nil {

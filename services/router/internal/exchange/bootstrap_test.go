@@ -21,7 +21,7 @@ func TestBootstrapStreamReplacesOnlyAnAbandonedStream(t *testing.T) {
 			b.announce(e)
 		}
 		if c.lost {
-			b.StreamLost(e)
+			e.StreamLost()
 		}
 		if _, _, err := b.Attach(&meshv1.Hello{Id: "a", Incarnation: 1, Bootstrap: true}, &tap{}); !errors.Is(err, c.want) {
 			t.Errorf("%+v: got %v", c, err)
@@ -43,7 +43,7 @@ func TestEdgeThatForgotThisRouterAttachesAgain(t *testing.T) {
 		e, _ := b.attach("a")
 		b.announce(e, "room:1")
 		if c.lost {
-			b.StreamLost(e)
+			e.StreamLost()
 		}
 		b.after(10 * time.Second) // the length of the outage does not count
 		bootstrap := &meshv1.Hello{Id: "a", Incarnation: 1, Bootstrap: true}
@@ -68,7 +68,7 @@ func TestEdgeAttachesAfterItsClockWasSetBack(t *testing.T) {
 	if _, _, err := b.Attach(restarted, &tap{}); !errors.Is(err, exchange.ErrEarlierIncarnation) {
 		t.Errorf("while the other process is connected: %v", err)
 	}
-	b.StreamLost(ahead)
+	ahead.StreamLost()
 	if _, _, err := b.Attach(restarted, &tap{}); err != nil {
 		t.Errorf("after the other process has stopped: %v", err)
 	}

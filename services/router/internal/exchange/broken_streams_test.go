@@ -6,6 +6,7 @@ import (
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 	"github.com/skein-mesh/skein/services/router/internal/route"
 )
@@ -51,7 +52,7 @@ func duringAnOutage(t *testing.T) (*remote, *gapless) {
 	peer.b.LinkDown("other", nil)
 
 	sink := &gapless{}
-	peer.b.subscribe(exchange.Filter{Name: "room:1"}, sink)
+	peer.b.subscribe(fanout.Filter{Name: "room:1"}, sink)
 	if !sink.established {
 		t.Fatal("the subscription waits for an unreachable router")
 	}
@@ -77,7 +78,7 @@ func TestSubscriptionWaitsForBothStreamsOfAReturningRouter(t *testing.T) {
 	peer.acknowledge()
 
 	next := &gapless{}
-	peer.b.subscribe(exchange.Filter{Name: "room:1"}, next)
+	peer.b.subscribe(fanout.Filter{Name: "room:1"}, next)
 	if next.established {
 		t.Fatal("established before the peer can deliver")
 	}
@@ -97,7 +98,7 @@ func TestBrokenStreamOfARouterThatWaitsForItsEdgesInterrupts(t *testing.T) {
 	peer.acknowledge()
 
 	next := &gapless{}
-	peer.b.subscribe(exchange.Filter{Name: "room:1"}, next)
+	peer.b.subscribe(fanout.Filter{Name: "room:1"}, next)
 	peer.b.Dismiss(peer.in)
 	if !next.established || !next.interrupted {
 		t.Errorf("established: %t, interrupted: %t", next.established, next.interrupted)

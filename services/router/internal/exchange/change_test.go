@@ -45,8 +45,8 @@ func TestReleasedAfterEveryFence(t *testing.T) {
 	_, p3 := b.attach("c")
 	b.SetMembers([]*meshv1.Member{member("other", ready), member("third", ready), member("self", ready)})
 	hash := b.View().GetHash()
-	b.Fenced(first, p1.fences[len(p1.fences)-1])
-	b.Fenced(second, p2.fences[len(p2.fences)-1])
+	first.Fenced(p1.fences[len(p1.fences)-1])
+	second.Fenced(p2.fences[len(p2.fences)-1])
 	if link.released() == hash {
 		t.Error("released before the third edge returned the fence")
 	}
@@ -72,7 +72,7 @@ func TestLeavingRouterReleasesItsTopicsInHandOver(t *testing.T) {
 	}
 
 	b.HandOver()
-	b.Fenced(e, stream.fences[len(stream.fences)-1])
+	e.Fenced(stream.fences[len(stream.fences)-1])
 	if link.released() != b.View().GetHash() {
 		t.Error("not released after the fence")
 	}

@@ -10,19 +10,19 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 )
 
-// ClearHistory removes the messages of a topic that this router orders, and returns its head. After an error, the
+// Clear removes the messages of a topic that this router orders, and returns its head. After an error, the
 // caller may try again.
-func (x *Exchange) ClearHistory(ctx context.Context, topic string) (channel.Position, error) {
+func (h *Histories) Clear(ctx context.Context, topic string) (channel.Position, error) {
 	type result struct {
 		head channel.Position
 		err  error
 	}
 	done := make(chan result, 1)
 	var began bool
-	x.inGroup(ring.Group(topic), func() {
+	h.inGroup(ring.Group(topic), func() {
 		// Another site has acknowledged its publishes, so they must not enter the history afterwards.
-		if x.opts.Bridge == nil || !x.routes.Holds(topic) {
-			began = x.logs.Clear(topic, func(head channel.Position, err error) { done <- result{head, err} })
+		if h.opts.Bridge == nil || !h.routes.Holds(topic) {
+			began = h.logs.Clear(topic, func(head channel.Position, err error) { done <- result{head, err} })
 		}
 	})
 	if !began {
@@ -36,21 +36,20 @@ func (x *Exchange) ClearHistory(ctx context.Context, topic string) (channel.Posi
 		if r.err != nil {
 			return channel.Position{}, fmt.Errorf("the history store failed: %w", r.err)
 		}
-		return r.head, x.awaitDeliveries(ctx, topic)
+		return r.head, h.awaitDeliveries(ctx, topic)
 	}
 }
 
 // awaitDeliveries waits for a fence. Otherwise a client that joins later could receive a removed message that is still
 // on the way to its edge. A fence also ends after a timeout, so this checks who has returned it.
-func (x *Exchange) awaitDeliveries(ctx context.Context, topic string) error {
-	edges := x.audience.Edges
+func (h *Histories) awaitDeliveries(ctx context.Context, topic string) error {
 	ended := make(chan []string, 1)
 	var fence uint64
 
-	x.begin()
-	x.fences.Begin(x.opts.Now(), func() { ended <- edges.Behind(topic, fence) })
-	fence = edges.LastFence()
-	x.commit()
+	h.begin()
+	h.fences.Begin(h.now(), func() { ended <- h.edges.Behind(topic, fence) })
+	fence = h.edges.LastFence()
+	h.commit()
 
 	select {
 	case <-ctx.Done():
@@ -61,11 +60,4 @@ func (x *Exchange) awaitDeliveries(ctx context.Context, topic string) error {
 		}
 		return nil
 	}
-}
-
-// Rivals returns the ids of the routers outside the view that may still act as the owner of any topic.
-func (x *Exchange) Rivals() []string {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return append(x.members.Suspects(), x.absence.Rivals()...)
 }

@@ -36,10 +36,10 @@ func TestClearHistoryFailsWhileAnEdgeOfTheTopicIsBehind(t *testing.T) {
 			steps := map[string]func(){
 				"join":      func() { b.announce(e, "room:1") },
 				"elsewhere": func() { b.announce(e, "room:2") },
-				"confirm":   func() { b.Fenced(e, stream.fences[len(stream.fences)-1]) },
-				"stop":      func() { b.Interest(e, &meshv1.Interest{View: b.View().GetHash(), Stopping: true}) },
-				"silent":    func() { b.StreamSilent(e) },
-				"lost":      func() { b.StreamLost(e) },
+				"confirm":   func() { e.Fenced(stream.fences[len(stream.fences)-1]) },
+				"stop":      func() { e.Interest(&meshv1.Interest{View: b.View().GetHash(), Stopping: true}) },
+				"silent":    func() { e.StreamSilent() },
+				"lost":      func() { e.StreamLost() },
 				"wait":      func() { b.after(20 * time.Second) },
 			}
 			for step := range strings.FieldsSeq(c.before) {
@@ -48,7 +48,7 @@ func TestClearHistoryFailsWhileAnEdgeOfTheTopicIsBehind(t *testing.T) {
 
 			result := make(chan error)
 			go func() {
-				_, err := b.ClearHistory(t.Context(), "room:1")
+				_, err := b.Histories.Clear(t.Context(), "room:1")
 				result <- err
 			}()
 			synctest.Wait()

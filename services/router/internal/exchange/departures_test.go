@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
@@ -59,7 +59,7 @@ func TestLeavingRouterInterruptsUnlessAllItsMessagesHaveArrived(t *testing.T) {
 				"other-mark": func() { b.HandlePeerState(peer.in, &meshv1.PeerRequest{Cuts: []uint64{7}}) },
 				"wait":       func() { b.after(2 * ownership.ReleaseTimeout) },
 				"subscribe": func() {
-					b.subscribe(exchange.Filter{Name: "room:1"}, sink)
+					b.subscribe(fanout.Filter{Name: "room:1"}, sink)
 					if peer.link != nil {
 						peer.acknowledge()
 					}

@@ -48,10 +48,4 @@
 // The caller must call [Exchange.Tick] every [IdleInterval], even if nothing happens: the exchange takes a pause of
 // [ownership.HangTime] for a hang of the process, and gives up its topics. After [Exchange.NeedsTick] has delivered or Tick has
 // returned true, the interval is [TickInterval], until Tick returns false.
-//
-// # Traffic
-//
-// The exchange estimates which topics have the most deliveries. It keeps a random sample of the broadcasts of each
-// period, so its memory is limited, and a broadcast costs only a random number. A sample of few broadcasts contains all
-// of them.
 package exchange

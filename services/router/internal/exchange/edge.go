@@ -6,6 +6,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
 
 // Errors of [Exchange.Attach].
@@ -17,12 +19,6 @@ var (
 	// one. The edge would close the newer stream and miss messages until the older one is restored.
 	ErrAttached = errors.New("this edge already has a regular stream; a bootstrap stream cannot replace it")
 )
-
-// Edge is one attached edge.
-type Edge struct{ edge *fanout.Edge }
-
-// ID returns the id of the edge.
-func (e *Edge) ID() string { return e.edge.Hello.GetId() }
 
 // Attach adds an edge. If the edge had an earlier stream, Attach detaches this stream and
 // returns it as replaced.
@@ -57,21 +53,8 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 
 	stream.Continue(continued)
 	stream.View(x.members.View())
-	return &Edge{x.audience.Edges.Attach(hello, stream)}, replaced, nil
-}
-
-// StreamLost reports that the stream of e broke. The edge still counts as attached for
-// [fanout.KeepTime]. Its deliveries are buffered for [fanout.AwayTime], and its next stream sends them.
-func (x *Exchange) StreamLost(e *Edge) {
-	x.begin()
-	defer x.commit()
-	e.edge.StreamLost(x.opts.Now())
-	x.wake()
-}
-
-// StreamSilent precedes [Exchange.StreamLost] if the edge has not closed its stream, and so may only be paused.
-func (x *Exchange) StreamSilent(e *Edge) {
-	x.exclusively(func() { e.edge.Silent = true })
+	edge := x.audience.Edges.Attach(hello, stream)
+	return &Edge{locks: x.locks, edge: edge, edges: x.audience.Edges, owners: x.owners, logs: x.logs}, replaced, nil
 }
 
 // SlowEdges returns the edges for which the start or the stop of this router waits.
@@ -84,61 +67,87 @@ func (x *Exchange) SlowEdges() fanout.Slow {
 	return slow
 }
 
+// Edge receives the events of one stream of an attached edge. Only a change of whether the edge is synced, a fence and
+// the end of the stream stop all groups of topics.
+type Edge struct {
+	*locks
+	edge   *fanout.Edge
+	edges  *fanout.Edges
+	owners *ownership.Owners
+	logs   *topiclog.Logs
+}
+
+// ID returns the id of the edge.
+func (e *Edge) ID() string { return e.edge.Hello.GetId() }
+
+// StreamLost reports that the stream of e broke. The edge still counts as attached for
+// [fanout.KeepTime]. Its deliveries are buffered for [fanout.AwayTime], and its next stream sends them.
+func (e *Edge) StreamLost() {
+	e.begin()
+	defer e.commit()
+	e.edge.StreamLost(e.now())
+	e.wake()
+}
+
+// StreamSilent precedes [Edge.StreamLost] if the edge has not closed its stream, and so may only be paused.
+func (e *Edge) StreamSilent() {
+	e.exclusively(func() { e.edge.Silent = true })
+}
+
 // Interest applies one change to the topics of an edge. It returns the hash of a view
 // that this router had after it had applied the complete change.
-func (x *Exchange) Interest(e *Edge, change *meshv1.Interest) (view uint64) {
-	edges := x.audience.Edges
+func (e *Edge) Interest(change *meshv1.Interest) (view uint64) {
 	if change.GetStopping() {
-		x.begin()
-		edges.Stop(e.edge)
-		x.commit()
+		e.begin()
+		e.edges.Stop(e.edge)
+		e.commit()
 	}
 
 	// The edge starts to register its topics under a view, which can delete its earlier interests in all groups.
 	if fanout.Begins(change) {
-		x.begin()
-		edges.Begin(e.edge, change)
-		x.commit()
-		x.wake()
+		e.begin()
+		e.edges.Begin(e.edge, change)
+		e.commit()
+		e.wake()
 	}
 
 	for _, topic := range change.GetAdd() {
 		group := ring.Group(topic)
-		x.inGroup(group, func() {
-			added := edges.Interests.Add(topic, e.edge)
+		e.inGroup(group, func() {
+			added := e.edges.Interests.Add(topic, e.edge)
 			if !added {
 				return
 			}
 
-			x.groups[group].registered++
-			if head, known := x.logs.Head(topic); known {
+			e.groups[group].registered++
+			if head, known := e.logs.Head(topic); known {
 				e.edge.Announce(topic, head)
 			}
 		})
 	}
 	for _, topic := range change.GetRemove() {
-		x.inGroup(ring.Group(topic), func() { edges.Interests.Remove(topic, e.edge) })
+		e.inGroup(ring.Group(topic), func() { e.edges.Interests.Remove(topic, e.edge) })
 	}
 
 	// Only a change that affects whether the edge is synced needs the exclusive lock. An ordinary join or leave must
 	// not stop the other groups.
-	x.mu.RLock()
-	view = x.owners.Ring.Hash()
+	e.mu.RLock()
+	view = e.owners.Ring.Hash()
 	advances := e.edge.Advances(change)
-	x.mu.RUnlock()
+	e.mu.RUnlock()
 	if !advances {
 		return view
 	}
 
-	x.begin()
-	defer x.commit()
+	e.begin()
+	defer e.commit()
 	e.edge.Advance(change)
-	return x.owners.Ring.Hash()
+	return e.owners.Ring.Hash()
 }
 
 // Fenced reports that an edge has returned a fence.
-func (x *Exchange) Fenced(e *Edge, number uint64) {
-	x.begin()
-	defer x.commit()
+func (e *Edge) Fenced(number uint64) {
+	e.begin()
+	defer e.commit()
 	e.edge.Fenced(number)
 }

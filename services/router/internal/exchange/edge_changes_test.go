@@ -26,8 +26,8 @@ func bytesOfARollingRestart(t *testing.T, count int) (bytes int) {
 	b.LinkUp("other", link)
 	link.controls = nil
 	for i, e := range all {
-		b.Interest(e, &meshv1.Interest{Stopping: true})
-		b.StreamLost(e)
+		e.Interest(&meshv1.Interest{Stopping: true})
+		e.StreamLost()
 		b.attach(fmt.Sprintf("new-%03d", i))
 	}
 	b.after(fanout.AwayTime)
@@ -74,12 +74,12 @@ func TestChangesOfEdgesTellAPeerWhatAListDoes(t *testing.T) {
 	second, _ := b.attach("second")
 	expect("both are attached", true, "first", "second")
 
-	b.Interest(first, &meshv1.Interest{Stopping: true})
+	first.Interest(&meshv1.Interest{Stopping: true})
 	expect("one stops", true, "second")
 
-	b.StreamLost(first)
-	b.StreamSilent(second)
-	b.StreamLost(second)
+	first.StreamLost()
+	second.StreamSilent()
+	second.StreamLost()
 	b.after(2 * fanout.KeepTime)
 	expect("the other is silent", false, "second")
 

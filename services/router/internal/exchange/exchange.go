@@ -2,12 +2,7 @@ package exchange
 
 import (
 	"cmp"
-	"sync"
-	"sync/atomic"
 
-	"github.com/skein-mesh/skein/internal/tally"
-	"github.com/skein-mesh/skein/internal/wait"
-	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
@@ -16,23 +11,20 @@ import (
 )
 
 // Exchange is the state of one router. It passes each event to the parts that decide about ownership, routing,
-// histories and receivers, and provides their locks. All methods may be called concurrently.
-//
-// There are two kinds of work:
-//   - Work on one topic, such as a publish, runs in inGroup. It shares mu, and then takes the lock of the topic's
-//     group. The view and the streams cannot change meanwhile, so a fence follows every delivery that began earlier.
-//   - A change that can affect all topics runs between begin and commit, which hold mu exclusively. The event only
-//     records a fact, and commit draws the consequences before the next publish can see it.
+// histories and receivers. All its methods, and those of its exported fields, may be called concurrently.
 type Exchange struct {
-	// Static after construction.
-	opts      Options
-	needsTick chan struct{}
-	hung      chan struct{}
+	// Static after construction. None of these parts knows the exchange.
+	Absence     *Absence
+	Disconnects *Disconnects
+	Histories   *Histories
+	Traffic     *Traffic
+	pipeline    *pipeline
 
-	// Work on one topic shares mu, and holds the lock of its group. All other changes hold mu
-	// exclusively.
-	mu     sync.RWMutex
-	groups [ring.Groups]*group
+	opts   Options
+	hung   chan struct{}
+	budget publish.Budget // needs no lock
+
+	*locks // guards the fields below
 
 	peers     publish.Peers       // shared with the parts below
 	inbound   map[string]*Inbound // the current stream of each peer, by its id
@@ -42,9 +34,7 @@ type Exchange struct {
 	standby   *ownership.Standby
 	owners    *ownership.Owners
 	fences    *ownership.Fences
-	watchdog  ownership.Watchdog
 	routes    *route.Table
-	chains    publish.Chains
 	logs      *topiclog.Logs
 	audience  fanout.Audience
 
@@ -53,47 +43,19 @@ type Exchange struct {
 	// releasing is set while the release of the current view is due, but its fence has not been sent, because appends
 	// for topics that have moved away are still running.
 	releasing bool
-	// rulesReloaded is set once the rules for histories have changed since the start.
-	rulesReloaded bool
-
-	// These need no lock.
-	budget     publish.Budget
-	traffic    trafficSampler
-	tallies    tally.List
-	lastActive atomic.Int64 // when this router last handled a publish while leaving, in nanoseconds since 1970
-}
-
-// group has the lock and the counters of a group of topics. The lock also guards what the parts keep for these topics.
-// Code that holds Exchange.mu exclusively does not need it. Without [Options.Parallel], all topics share one group.
-type group struct {
-	mu         sync.Mutex
-	publishes  [sources]uint64
-	rejected   uint64
-	registered uint64
-	delivered  fanout.Count
 }
 
 // New returns an exchange with an empty view. It does not even contain this router.
 func New(opts Options) *Exchange {
 	x := &Exchange{
-		opts:      opts,
-		needsTick: make(chan struct{}, 1),
-		hung:      make(chan struct{}, 1),
-		peers:     publish.Peers{},
-		inbound:   map[string]*Inbound{},
+		Traffic: &Traffic{},
+		opts:    opts,
+		hung:    make(chan struct{}, 1),
+		peers:   publish.Peers{},
+		inbound: map[string]*Inbound{},
 	}
-	for i := range x.groups {
-		x.groups[i] = x.groups[0]
-		if i == 0 || opts.Parallel {
-			x.groups[i] = &group{}
-		}
-	}
+	x.locks = newLocks(&opts, x.rejoin, x.converge)
 	x.budget.Limit = int64(cmp.Or(opts.BufferBytes, DefaultBufferBytes))
-
-	x.watchdog.Suspended = opts.Suspended
-	x.watchdog.Timeout = opts.FailureTimeout
-	x.watchdog.Off = opts.Status != nil && opts.Status.Sole
-	x.watchdog.Check(opts.Now())
 
 	x.members = ownership.NewMembers(opts.ID, x.peers)
 	x.members.Now = opts.Now
@@ -107,65 +69,37 @@ func New(opts Options) *Exchange {
 	x.audience.Backends.Cuts.Lock = x.exclusively
 	x.fences = ownership.NewFences(x.audience.Edges, x.audience.Routers)
 
-	logs := topiclog.Config{
+	p := &pipeline{
+		locks: x.locks, opts: &x.opts, members: x.members, audience: x.audience, fences: x.fences, traffic: x.Traffic,
+	}
+	x.logs = topiclog.New(topiclog.Config{
 		Limits: opts.History, Rules: opts.HistoryRules, MemoryBytes: opts.HistoryBytes,
 		Store: opts.Store, Sites: opts.Bridge, Trace: opts.Trace,
 		Members: x.members, Owners: x.owners, Peers: x.peers, Budget: &x.budget, Subscribers: x.audience,
-		Now: opts.Now, Wake: x.wake, Lock: x.inGroup, Deliver: x.deliver, Done: x.notDelivered,
+		Now: opts.Now, Wake: x.wake, Lock: x.inGroup, Deliver: p.deliver, Done: p.notDelivered,
 		Superseded: x.absence.Superseded,
-	}
-	x.logs = topiclog.New(logs)
-
+	})
 	x.routes = route.New(route.Config{
-		Owners: x.owners, Peers: x.peers, Budget: &x.budget, Chains: &x.chains, Now: opts.Now, Wake: x.wake,
+		Owners: x.owners, Peers: x.peers, Budget: &x.budget, Chains: &p.chains, Now: opts.Now, Wake: x.wake,
 		Hopeless: x.isolation.Hopeless, HasHistory: x.logs.Has, LogReady: x.logs.Ready, LogAppends: x.logs.Appends,
-		Trace: x.opts.traceForward, Order: x.order, Done: x.acknowledge, Self: x.members.Self,
+		Trace: p.traceForward, Order: p.order, Done: p.acknowledge, Self: x.members.Self,
 		Timeout: opts.FailureTimeout,
 	})
+	p.logs, p.routes = x.logs, x.routes
+	x.pipeline = p
+
+	x.Absence = &Absence{locks: x.locks, state: x.absence, members: x.members}
+	x.Disconnects = &Disconnects{locks: x.locks, site: opts.Site, edges: x.audience.Edges, owners: x.owners, peers: x.peers}
+	x.Histories = &Histories{
+		locks: x.locks, opts: &x.opts, logs: x.logs, members: x.members, owners: x.owners, peers: x.peers,
+		routes: x.routes, fences: x.fences, edges: x.audience.Edges,
+	}
 	return x
 }
 
-// inGroup calls do with the lock of a group.
-//
-// If the process has hung, other routers may have taken over its topics, and do must not act on the old view. The next
-// tick would be too late, so an empty change lets begin give up the topics first.
-func (x *Exchange) inGroup(group int, do func()) {
-	now := x.opts.Now()
-	x.mu.RLock()
-	if x.watchdog.Overdue(now) {
-		x.mu.RUnlock()
-		x.begin()
-		x.commit()
-		x.mu.RLock()
-	}
-	defer x.mu.RUnlock()
-
-	g := x.groups[group]
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	do()
-}
-
-// exclusively calls do while no other call uses the exchange. It is for changes that need no commit.
-func (x *Exchange) exclusively(do func()) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	do()
-}
-
-// begin begins a change that can affect all topics. The caller ends it with commit.
-func (x *Exchange) begin() {
-	x.mu.Lock()
-	if x.watchdog.Check(x.opts.Now()) {
-		x.rejoin()
-	}
-}
-
-// commit lets each part draw the consequences of a change, in the order in which they depend on
-// each other. So no part has to notify another one. It releases the lock that begin took, and reports
-// whether a part waits for a timeout, and therefore needs ticks.
-func (x *Exchange) commit() (waits bool) {
-	defer x.mu.Unlock()
+// converge lets each part draw the consequences of a change, in the order in which they depend on
+// each other. So no part has to notify another one. It reports whether a part waits for a timeout.
+func (x *Exchange) converge() (waits bool) {
 	now := x.opts.Now()
 
 	// Suspects that have reconnected are admitted first, because both the isolation and the view depend on who is still
@@ -177,8 +111,8 @@ func (x *Exchange) commit() (waits bool) {
 	x.owners.Tolerated = x.isolation.Tolerated()
 	x.updateView(now)
 
-	// An absent router may still accept messages that the histories here lack. A round ends their epochs, so that
-	// subscribers refetch their state. It must precede further publishes and handovers.
+	// An absent router may still accept messages that the histories here lack. Their epochs then end, so that
+	// subscribers refetch their state. That must precede further publishes and handovers.
 	if x.audience.Edges.Broken() {
 		x.absence.EdgeLost(now)
 	}
@@ -217,11 +151,7 @@ func (x *Exchange) commit() (waits bool) {
 	x.routes.Drain()
 
 	ownersChanging := !x.members.Yielded(now) || x.releasing || !x.owners.Converged()
-	waits = rejoining || ownersChanging || x.fences.Open() || x.routes.Waits()
-	if waits {
-		x.wake()
-	}
-	return waits
+	return rejoining || ownersChanging || x.fences.Open() || x.routes.Waits()
 }
 
 // NeedsTick delivers when [Exchange.Tick] must be called every [TickInterval].
@@ -232,8 +162,8 @@ func (x *Exchange) NeedsTick() <-chan struct{} { return x.needsTick }
 func (x *Exchange) Tick() bool {
 	x.begin()
 	now := x.opts.Now()
-	x.traffic.Advance(now)
-	x.flood(x.routes.Expire(now))
+	x.Traffic.advance(now)
+	x.pipeline.flood(x.routes.Expire(now))
 	edgesWait := x.audience.Edges.Tick(now)
 	logsWait := x.logs.Tick(now)
 	waits := x.commit()
@@ -241,9 +171,4 @@ func (x *Exchange) Tick() bool {
 	var headsWait bool
 	x.exclusively(func() { headsWait = x.logs.Announce() })
 	return waits || edgesWait || logsWait || headsWait
-}
-
-// wake requests calls of Tick.
-func (x *Exchange) wake() {
-	wait.Wake(x.needsTick)
 }

@@ -27,13 +27,13 @@ func TestReceivers(t *testing.T) {
 		},
 		"interest under another view is ignored": {
 			func(b *bench, e *exchange.Edge) {
-				b.Interest(e, &meshv1.Interest{View: 1, Reset_: true, Complete: true, Add: []string{"room:2"}})
+				e.Interest(&meshv1.Interest{View: 1, Reset_: true, Complete: true, Add: []string{"room:2"}})
 			},
 			[]string{"room:1", "room:2"}, []exchange.Receiver{{ID: "a", Reason: exchange.ReasonFlood}},
 		},
 		"incomplete interest is ignored": {
 			func(b *bench, e *exchange.Edge) {
-				b.Interest(e, &meshv1.Interest{View: b.View().GetHash(), Reset_: true, Add: []string{"room:2"}})
+				e.Interest(&meshv1.Interest{View: b.View().GetHash(), Reset_: true, Add: []string{"room:2"}})
 			},
 			[]string{"room:1", "room:2"}, []exchange.Receiver{{ID: "a", Reason: exchange.ReasonFlood}},
 		},
@@ -47,7 +47,7 @@ func TestReceivers(t *testing.T) {
 		"interest is added and removed": {
 			func(b *bench, e *exchange.Edge) {
 				b.announce(e, "room:2")
-				b.Interest(e, &meshv1.Interest{View: b.View().GetHash(), Add: []string{"room:1"}, Remove: []string{"room:2"}})
+				e.Interest(&meshv1.Interest{View: b.View().GetHash(), Add: []string{"room:1"}, Remove: []string{"room:2"}})
 			},
 			[]string{"room:1"}, []exchange.Receiver{{ID: "a", Reason: exchange.ReasonInterest}},
 		},
@@ -55,7 +55,7 @@ func TestReceivers(t *testing.T) {
 			func(b *bench, e *exchange.Edge) {
 				b.announce(e, "room:1")
 				b.lose(e)
-				b.Interest(e, &meshv1.Interest{View: b.View().GetHash(), Reset_: true, Complete: true, Add: []string{"room:1"}})
+				e.Interest(&meshv1.Interest{View: b.View().GetHash(), Reset_: true, Complete: true, Add: []string{"room:1"}})
 			},
 			nil, nil,
 		},
@@ -256,7 +256,7 @@ func TestForwardToARouterThatIsNotTheOwner(t *testing.T) {
 	if len(stream.got) != 1 || len(origin.ends) != 0 {
 		t.Errorf("got %v, ends %v", stream.got, origin.ends)
 	}
-	b.Fenced(e, stream.fences[len(stream.fences)-1])
+	e.Fenced(stream.fences[len(stream.fences)-1])
 	if len(origin.ends) != 1 || origin.ends[0].Error != 0 {
 		t.Errorf("ends %v", origin.ends)
 	}

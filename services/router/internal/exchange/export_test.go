@@ -7,7 +7,7 @@ func (x *Exchange) Detach(e *Edge) {
 	x.audience.Edges.Detach(e.edge)
 }
 
-// EndCursors does what a round does to the histories.
+// EndCursors does what a forced refetch does to the histories.
 func (x *Exchange) EndCursors() {
 	x.begin()
 	defer x.commit()

@@ -94,7 +94,7 @@ func (e *edge) readMissing() (behind bool) {
 		f.behind, f.reading = false, s
 		req := &meshv1.ReadHistoryRequest{Topic: topic, Epoch: f.last.Epoch, Offset: f.last.Offset}
 		s.up.push(3, func() {
-			page, _, err := s.r.x.ReadHistory(e.w.t.Context(), req)
+			page, _, err := s.r.x.Histories.Read(e.w.t.Context(), req)
 			if err != nil {
 				e.w.t.Fatal(err)
 			}

@@ -56,17 +56,17 @@ func TestOnlyTopicsThatMoveAreFlooded(t *testing.T) {
 					first.Add = append(first.Add, topic)
 				}
 			}
-			b.Interest(e, first)
+			e.Interest(first)
 			var members []*meshv1.Member
 			for _, id := range c.router {
 				members = append(members, member(id, ready))
 			}
 			b.SetMembers(members)
 			for _, step := range c.edge {
-				b.Interest(e, step)
+				e.Interest(step)
 			}
 			if c.lost {
-				b.StreamLost(e)
+				e.StreamLost()
 			}
 			var want []string
 			for i := range 100 {

@@ -75,8 +75,8 @@ func TestConcurrentCallsKeepTheOrderOfEachTopic(t *testing.T) {
 				for i := range rounds {
 					for topic := range last {
 						x.Publish(exchange.FromEdge, &quiet{}, keyed(topic, fmt.Sprint(caller, i), ""))
-						x.Interest(e, &meshv1.Interest{Reset_: i%50 == 0, Add: []string{topic}})
-						x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: topic, Latest: 1})
+						e.Interest(&meshv1.Interest{Reset_: i%50 == 0, Add: []string{topic}})
+						x.Histories.Read(t.Context(), &meshv1.ReadHistoryRequest{Topic: topic, Latest: 1})
 					}
 					x.Tick()
 				}
@@ -105,9 +105,9 @@ func TestRouterThatHungConfirmsNoCursor(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	x := exchange.New(exchange.Options{ID: "self", Now: func() time.Time { return now }, History: all})
 	x.SetMembers([]*meshv1.Member{member("self", ready)})
-	before, _, _ := x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t"})
+	before, _, _ := x.Histories.Read(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t"})
 	now = now.Add(ownership.HangTime)
-	if page, _, _ := x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t", Epoch: before.GetEpoch()}); page.GetComplete() {
+	if page, _, _ := x.Histories.Read(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t", Epoch: before.GetEpoch()}); page.GetComplete() {
 		t.Errorf("got %v after %v", page, before)
 	}
 }

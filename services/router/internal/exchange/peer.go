@@ -24,7 +24,7 @@ func (x *Exchange) LinkUp(id string, link publish.Link) {
 
 	x.linkDown(id)
 	x.peers.SetLink(id, link, x.opts.Now())
-	if x.rulesReloaded { // the hello of this link may still have had the old rules
+	if x.Histories.reloaded { // the hello of this link may still have had the old rules
 		link.Control(rulesOf(x.logs.Rules()))
 	}
 
@@ -32,8 +32,8 @@ func (x *Exchange) LinkUp(id string, link publish.Link) {
 	x.absence.LinkUp(id, x.opts.Now())
 	x.standby.LinkUp(id)
 	x.logs.Connected(id)
-	if tallies := x.tallies.All(x.opts.Now()); len(tallies) > 0 {
-		link.Control(&meshv1.PeerRequest{Tallies: tallies})
+	if latest := x.Disconnects.Latest.All(x.opts.Now()); len(latest) > 0 {
+		link.Control(&meshv1.PeerRequest{Tallies: latest})
 	}
 
 	x.audience.Backends.LinkUp(id)
@@ -74,7 +74,7 @@ func (x *Exchange) linkDown(id string) {
 }
 
 // mayOrder reports whether a peer may order messages on which established subscriptions rely. That includes a ready one
-// which has returned, but is not in the view yet. Other peers only flood, and [Exchange.flood] protects those messages.
+// which has returned, but is not in the view yet. Other peers only flood, and [pipeline.flood] protects those messages.
 // For what a leaving peer has ordered before, see [fanout.Backends.FollowMembers].
 func (x *Exchange) mayOrder(id string) bool {
 	returned := x.peers[id].Link != nil && x.members.Router(id).GetState() == meshv1.State_STATE_READY

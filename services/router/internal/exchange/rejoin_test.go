@@ -117,7 +117,7 @@ func TestEdgeThatLostItsStreamMissesNothing(t *testing.T) {
 	e, _ := b.attach("a")
 	b.announce(e, "room:1")
 	b.publish("room:1")
-	b.StreamLost(e)
+	e.StreamLost()
 	b.publish("room:1")
 	b.after(fanout.AwayTime - time.Second)
 	b.publish("room:1")
@@ -129,7 +129,7 @@ func TestEdgeThatLostItsStreamMissesNothing(t *testing.T) {
 		t.Errorf("%d edges after the next stream", n)
 	}
 
-	b.StreamLost(b.edge("a"))
+	b.edge("a").StreamLost()
 	b.after(fanout.AwayTime)
 	if _, stream := b.attach("a"); len(stream.got) != 0 {
 		t.Errorf("a stream that came too late got %v", stream.got)
@@ -144,7 +144,7 @@ func TestNothingWaitsForAnEdgeThatIsAway(t *testing.T) {
 	b.LinkUp("other", link)
 	e, _ := b.attach("a")
 	b.announce(e, b.topicOf("self"))
-	b.StreamLost(e)
+	e.StreamLost()
 	b.after(fanout.KeepTime)
 	last := link.controls[len(link.controls)-1]
 	if changes := last.GetEdgeChanges(); len(changes) != 1 || changes[0].GetAttached() {
@@ -173,7 +173,7 @@ func TestRowsOfALostEdgeAreOutdatedByAnotherView(t *testing.T) {
 	e, _ := b.attach("a")
 	b.announce(e)
 	topic := b.topicOf("self")
-	b.StreamLost(e)
+	e.StreamLost()
 	b.after(time.Second)
 	b.LinkDown("other", link)
 	b.LinkUp("other", link)
@@ -249,12 +249,12 @@ func TestFenceWaitsForTheNextStreamOfAnEdge(t *testing.T) {
 	b.LinkUp("other", link)
 	e, _ := b.attach("a")
 	b.SetMembers([]*meshv1.Member{member("other", ready), member("third", ready), member("self", ready)})
-	b.StreamLost(e)
+	e.StreamLost()
 	next, stream := b.attach("a")
 	if link.released() == b.View().GetHash() {
 		t.Error("released although the edge may miss a message")
 	}
-	b.Fenced(next, stream.fences[0])
+	next.Fenced(stream.fences[0])
 	if link.released() != b.View().GetHash() {
 		t.Error("not released")
 	}

@@ -45,7 +45,7 @@ func TestCutDividesTheDeliveriesOfAPeer(t *testing.T) {
 	} {
 		b, g := newBench(t, member("peer", ready)), &gatedPeer{quietSink: quietSink{fanout.Gate{Shut: true}}}
 		in, _ := b.connect("peer", g)
-		b.subscribe(exchange.Filter{Name: "t"}, g)
+		b.subscribe(fanout.Filter{Name: "t"}, g)
 		g.gate.OpenAt(7)
 		b.DeliverFrom(in, &meshv1.Broadcast{Topic: "t", Event: "before"})
 		pass(b, in)

@@ -343,7 +343,7 @@ func (r *router) dial(id string) {
 	to.inbound = append(to.inbound, l)
 	l.up.push(1, func() {
 		l.in, _, _ = to.x.Accept(&meshv1.Hello{
-			Id: r.id, Incarnation: r.incarnation, Histories: r.x.HistoryRules(),
+			Id: r.id, Incarnation: r.incarnation, Histories: r.x.Histories.Rules(),
 		}, replies{l})
 		l.down.push(1, func() {
 			l.live = true

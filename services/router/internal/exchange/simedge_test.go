@@ -7,6 +7,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
@@ -81,7 +82,7 @@ func (s *stream) breakOff() {
 	s.down.breakOff()
 	s.e.w.pipe().push(0, func() {
 		if s.attached != nil && !s.r.dead {
-			s.r.x.StreamLost(s.attached)
+			s.attached.StreamLost()
 		}
 	})
 	s.e.w.pipe().push(0, func() { // either end may notice it first
@@ -129,7 +130,7 @@ func (s *stream) Done(seq uint64, o publish.Outcome) {
 func (*stream) Admits(*meshv1.Broadcast) bool { return true }
 
 func (s *stream) Fence(number uint64) {
-	s.down.push(6, func() { s.up.push(4, func() { s.r.x.Fenced(s.attached, number) }) })
+	s.down.push(6, func() { s.up.push(4, func() { s.attached.Fenced(number) }) })
 }
 
 func (s *stream) View(v *meshv1.View) {
@@ -217,7 +218,7 @@ func (s *stream) interest(i *meshv1.Interest) {
 	s.seq++
 	i.Seq = s.seq
 	s.up.push(2, func() {
-		view := s.r.x.Interest(s.attached, i)
+		view := s.attached.Interest(i)
 		s.down.push(5, func() { s.e.interestAck(s, i.GetSeq(), view) })
 	})
 }
@@ -315,7 +316,7 @@ type backend struct {
 }
 
 func (b *backend) subscribe() {
-	if _, err := b.r.x.Subscribe(exchange.Filter{Name: "room:", Prefix: true}, b); err != nil {
+	if _, err := b.r.x.Subscribe(fanout.Filter{Name: "room:", Prefix: true}, b); err != nil {
 		b.w.t.Fatal(err)
 	}
 }

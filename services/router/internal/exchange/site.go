@@ -2,7 +2,6 @@ package exchange
 
 import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/publish"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
 
@@ -22,21 +21,6 @@ type Bridge interface {
 	Send(group int, p *meshv1.Publish)
 	// Refused reports that a publish of another site was refused here, so that the histories of its group have a gap.
 	Refused(group int)
-}
-
-// notDelivered acknowledges a publish that the log has refused, or already had. The refusal of a publish of another
-// site leaves a gap in the history, of which the bridge must learn. A retry by a peer would not fill it, because the
-// key is now known, and the retry is dropped as a duplicate.
-func (x *Exchange) notDelivered(r publish.Request, o publish.Outcome) {
-	fromOtherSite := r.GetSite() != ""
-	if x.opts.Bridge != nil && fromOtherSite && o.Error != publish.Accepted {
-		x.opts.Bridge.Refused(r.Group)
-	}
-	if x.opts.Trace != nil && o.Repeated && !fromOtherSite { // sites repeat their publishes by design
-		x.opts.Trace.Repeated(r.GetBroadcast(), o.Position)
-	}
-
-	x.acknowledge(r, o)
 }
 
 // OwnedLately reports whether this router owns a topic, or did so in the last five seconds.

@@ -215,23 +215,3 @@ func (x *Exchange) OwnTopics() (topics int) {
 	}
 	return topics
 }
-
-// PublishRate returns the number of messages that this router ordered in the last second.
-func (x *Exchange) PublishRate() float64 { return x.traffic.Rate() }
-
-// TopicTraffic is the estimated traffic of a topic, per second.
-type TopicTraffic struct {
-	Topic      string
-	Messages   float64
-	Deliveries float64 // to edges
-}
-
-// Busiest returns the topics with the most deliveries of this router in the last ten
-// seconds, at most n.
-func (x *Exchange) Busiest(n int) []TopicTraffic {
-	var busiest []TopicTraffic
-	for _, t := range x.traffic.Busiest(n) {
-		busiest = append(busiest, TopicTraffic(t))
-	}
-	return busiest
-}

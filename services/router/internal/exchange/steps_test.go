@@ -90,7 +90,7 @@ func withHistories(tb testing.TB, m *testkit.Meter, topics int) *largeRouter {
 	tb.Helper()
 	r := newLargeRouter(tb, m, topics)
 	for _, topic := range r.topics {
-		if page, _, _ := r.ReadHistory(tb.Context(), &meshv1.ReadHistoryRequest{Topic: topic}); page == nil {
+		if page, _, _ := r.Histories.Read(tb.Context(), &meshv1.ReadHistoryRequest{Topic: topic}); page == nil {
 			tb.Fatalf("%s has no history", topic)
 		}
 	}
@@ -325,7 +325,7 @@ func endCursors(tb testing.TB, m *testkit.Meter, size int) {
 func reloadLimits(tb testing.TB, m *testkit.Meter, size int) {
 	tb.Helper()
 	r := withHistories(tb, m, size)
-	r.step(func() { r.SetHistories(r.keeping(5), nil) })
+	r.step(func() { r.Histories.Reload(r.keeping(5), nil) })
 	r.finish()
 	r.want("kept", r.Stats().Histories, size)
 }
@@ -334,8 +334,8 @@ func reloadLimits(tb testing.TB, m *testkit.Meter, size int) {
 func reloadWithoutHistories(tb testing.TB, m *testkit.Meter, size int) {
 	tb.Helper()
 	r := withHistories(tb, m, size)
-	r.step(func() { r.SetHistories(nil, &meshv1.HistoryRules{Topics: 1}) })
-	r.step(func() { r.SetHistories(r.keeping(5), &meshv1.HistoryRules{Topics: 2}) })
+	r.step(func() { r.Histories.Reload(nil, &meshv1.HistoryRules{Topics: 1}) })
+	r.step(func() { r.Histories.Reload(r.keeping(5), &meshv1.HistoryRules{Topics: 2}) })
 	r.finish()
 	r.want("kept", r.Stats().Histories, 0)
 }
@@ -374,7 +374,7 @@ func (r *largeRouter) subscribeAll(stream *counter) *exchange.Edge {
 	if err != nil {
 		r.tb.Fatal(err)
 	}
-	r.Interest(e, &meshv1.Interest{View: r.View().GetHash(), Reset_: true, Complete: true, Add: r.topics})
+	e.Interest(&meshv1.Interest{View: r.View().GetHash(), Reset_: true, Complete: true, Add: r.topics})
 	return e
 }
 
@@ -385,7 +385,7 @@ func announceHeads(tb testing.TB, m *testkit.Meter, size int) {
 
 	m.Start()
 	stream.delivered = 0
-	r.step(func() { r.SetHistories(r.keeping(100), &meshv1.HistoryRules{Topics: 1}) })
+	r.step(func() { r.Histories.Reload(r.keeping(100), &meshv1.HistoryRules{Topics: 1}) })
 	r.finish()
 	r.want("heads", stream.delivered, size)
 }

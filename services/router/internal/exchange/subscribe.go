@@ -10,15 +10,6 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
-// Filter selects one topic by its name, or all topics with a prefix.
-type Filter struct {
-	Name   string
-	Prefix bool
-}
-
-// Subscription is a topic or prefix to which a backend subscribes.
-type Subscription struct{ subscription *fanout.Subscription }
-
 // MaxSubscriptions is the maximum number of backend subscriptions of one router. It is
 // limited because every other router stores them, too.
 const MaxSubscriptions = 100_000
@@ -28,21 +19,21 @@ var ErrSubscriptions = fmt.Errorf(
 	"this router has %d subscriptions, the maximum; use another router or subscribe to a prefix", MaxSubscriptions)
 
 // Subscribe adds a backend's subscription.
-func (x *Exchange) Subscribe(f Filter, sink fanout.Sink) (*Subscription, error) {
+func (x *Exchange) Subscribe(f fanout.Filter, sink fanout.Sink) (*fanout.Subscription, error) {
 	x.begin()
 	defer x.commit()
 
 	if x.audience.Backends.Len() >= MaxSubscriptions {
 		return nil, ErrSubscriptions
 	}
-	return &Subscription{x.audience.Backends.Subscribe(fanout.Filter(f), sink)}, nil
+	return x.audience.Backends.Subscribe(f, sink), nil
 }
 
 // Unsubscribe removes a subscription. No method of its sink is called afterwards.
-func (x *Exchange) Unsubscribe(s *Subscription) {
+func (x *Exchange) Unsubscribe(s *fanout.Subscription) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.audience.Backends.Unsubscribe(s.subscription)
+	x.audience.Backends.Unsubscribe(s)
 }
 
 // SubscriptionsDone handles the acknowledgement of subscriptions. served is false if the peer was still joining.

@@ -9,6 +9,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
@@ -38,7 +39,7 @@ func (l *listener) Announce(_ string, at channel.Position) {
 
 func TestSubscriptionsMatch(t *testing.T) {
 	published := []string{"room:1", "room:10", "room", "lobby", ""}
-	for filter, want := range map[exchange.Filter][]string{
+	for filter, want := range map[fanout.Filter][]string{
 		{Name: "room:1"}:                 {"room:1"},
 		{Name: "room:1", Prefix: true}:   {"room:1", "room:10"},
 		{Name: "room", Prefix: true}:     {"room:1", "room:10", "room"},
@@ -68,7 +69,7 @@ func TestSubscriptionIsEstablishedWhenEveryRouterHasIt(t *testing.T) {
 	p, q := &wire{}, &wire{}
 	b.LinkUp("p", p)
 	sink := &listener{}
-	b.subscribe(exchange.Filter{Name: "room:1"}, sink)
+	b.subscribe(fanout.Filter{Name: "room:1"}, sink)
 	seq := func(w *wire) uint64 {
 		for _, m := range slices.Backward(w.controls) {
 			if m.GetSubscriptions() != nil {
@@ -92,7 +93,7 @@ func TestSubscriptionIsEstablishedWhenEveryRouterHasIt(t *testing.T) {
 		t.Error("not established")
 	}
 	sink = &listener{}
-	b.subscribe(exchange.Filter{Name: "room:2"}, sink)
+	b.subscribe(fanout.Filter{Name: "room:2"}, sink)
 	b.SubscriptionsDone("p", p, seq(p), true)
 	b.LinkDown("q", q)
 	if !sink.established {
@@ -124,7 +125,7 @@ func TestPeerGetsEachBroadcastOnce(t *testing.T) {
 
 func TestSlowBackendsAreCounted(t *testing.T) {
 	b := newBench(t)
-	b.subscribe(exchange.Filter{Prefix: true}, &listener{full: true})
+	b.subscribe(fanout.Filter{Prefix: true}, &listener{full: true})
 	b.want(b.publish("room:1"), "by self")
 	if n := b.Stats().Drops[exchange.DropSubscriberQueueFull]; n != 1 {
 		t.Errorf("%d drops", n)
@@ -194,9 +195,9 @@ func TestSubscriptionsAreInterrupted(t *testing.T) {
 			in := b.accept("other", &relay{})
 			b.HandlePeerState(in, edges())
 			established, waiting := &listener{}, &listener{}
-			b.subscribe(exchange.Filter{Name: "room:1"}, established)
+			b.subscribe(fanout.Filter{Name: "room:1"}, established)
 			b.SubscriptionsDone("other", link, 2, true)
-			b.subscribe(exchange.Filter{Name: "room:2"}, waiting)
+			b.subscribe(fanout.Filter{Name: "room:2"}, waiting)
 			c.happens(b, in, link)
 			if !established.established || established.interrupted != c.want {
 				t.Errorf("established %v, interrupted %v, want %v", established.established, established.interrupted, c.want)
@@ -246,9 +247,9 @@ func TestPeersGetChangesOfSubscriptions(t *testing.T) {
 		sent = len(link.controls)
 		return names
 	}
-	var all []*exchange.Subscription
+	var all []*fanout.Subscription
 	for i := range 12_000 {
-		all = append(all, b.subscribe(exchange.Filter{Name: fmt.Sprint("room:", i%6000), Prefix: i%2 == 0}, &listener{}))
+		all = append(all, b.subscribe(fanout.Filter{Name: fmt.Sprint("room:", i%6000), Prefix: i%2 == 0}, &listener{}))
 	}
 	if n := carry(); n != 6000 {
 		t.Errorf("sent %d names for 6000 different subscriptions", n)
@@ -275,13 +276,13 @@ func TestPeersGetChangesOfSubscriptions(t *testing.T) {
 
 func TestSubscriptionsAreBounded(t *testing.T) {
 	b := newBench(t)
-	var last *exchange.Subscription
+	var last *fanout.Subscription
 	for range exchange.MaxSubscriptions {
-		last = b.subscribe(exchange.Filter{Name: "room:1", Prefix: true}, &quietSink{})
+		last = b.subscribe(fanout.Filter{Name: "room:1", Prefix: true}, &quietSink{})
 	}
-	if _, err := b.Subscribe(exchange.Filter{Name: "room:1"}, &quietSink{}); !errors.Is(err, exchange.ErrSubscriptions) {
+	if _, err := b.Subscribe(fanout.Filter{Name: "room:1"}, &quietSink{}); !errors.Is(err, exchange.ErrSubscriptions) {
 		t.Errorf("above the maximum: %v", err)
 	}
 	b.Unsubscribe(last)
-	b.subscribe(exchange.Filter{Name: "room:1"}, &quietSink{})
+	b.subscribe(fanout.Filter{Name: "room:1"}, &quietSink{})
 }

@@ -21,10 +21,10 @@ func TestPausedRouterFollowsTheShortestTimeout(t *testing.T) {
 			ID: "self", Now: func() time.Time { return now }, History: all, FailureTimeout: timeout,
 		})
 		x.SetMembers([]*meshv1.Member{member("self", ready)})
-		before, _, _ := x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t"})
+		before, _, _ := x.Histories.Read(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t"})
 
 		now = now.Add(c.pause)
-		page, _, _ := x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t", Epoch: before.GetEpoch()})
+		page, _, _ := x.Histories.Read(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t", Epoch: before.GetEpoch()})
 		if page.GetComplete() != c.keeps {
 			t.Errorf("after %s beside %s: the history continues: %v, want %v", c.pause, c.others, page.GetComplete(), c.keeps)
 		}

@@ -39,7 +39,7 @@ func TestTopicsFollowChangesAfterTheFirstPage(t *testing.T) {
 	b.announce(e, "b", "c")
 	before, _ := b.Topics("", "", 10)
 
-	b.Interest(e, &meshv1.Interest{View: b.View().GetHash(), Add: []string{"a"}, Remove: []string{"b"}})
+	e.Interest(&meshv1.Interest{View: b.View().GetHash(), Add: []string{"a"}, Remove: []string{"b"}})
 	after, _ := b.Topics("", "", 10)
 	if !slices.Equal(before, []string{"b", "c"}) || !slices.Equal(after, []string{"a", "c"}) {
 		t.Errorf("the topics are %q, and then %q", before, after)

@@ -16,8 +16,10 @@ const (
 	sampleSize = 512 // of each period
 )
 
-// trafficSampler may be used concurrently. The zero value is ready.
-type trafficSampler struct {
+// Traffic estimates which topics have the most deliveries. It keeps a random sample of the broadcasts of each period,
+// so its memory is limited, and a broadcast costs only a random number. A sample of few broadcasts contains all of them.
+// It may be used concurrently, and the zero value is ready.
+type Traffic struct {
 	broadcasts atomic.Int64 // of the current period
 
 	mu      sync.Mutex // guards the fields below
@@ -37,8 +39,8 @@ type sampled struct {
 	edges int
 }
 
-// Add counts a broadcast. Each one has the same chance to be in the sample at the end.
-func (s *trafficSampler) Add(topic string, edges int) {
+// add counts a broadcast. Each one has the same chance to be in the sample at the end.
+func (s *Traffic) add(topic string, edges int) {
 	i := rand.Int64N(s.broadcasts.Add(1)) //nolint:gosec // an estimate needs no secret numbers
 	if i >= sampleSize {
 		return
@@ -53,8 +55,8 @@ func (s *trafficSampler) Add(topic string, edges int) {
 	}
 }
 
-// Advance begins the next period if the current one is over.
-func (s *trafficSampler) Advance(now time.Time) {
+// advance begins the next period if the current one is over.
+func (s *Traffic) advance(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now.Sub(s.current.from) < periodTime {
@@ -68,7 +70,7 @@ func (s *trafficSampler) Advance(now time.Time) {
 }
 
 // Rate returns the broadcasts per second in the last complete period. It counts all of them, not only the sample.
-func (s *trafficSampler) Rate() float64 {
+func (s *Traffic) Rate() float64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.last) == 0 {
@@ -78,15 +80,15 @@ func (s *trafficSampler) Rate() float64 {
 	return float64(p.broadcasts) / p.to.Sub(p.from).Seconds()
 }
 
-// TopicEstimate is the estimated traffic of a topic, per second.
-type TopicEstimate struct {
+// TopicTraffic is the estimated traffic of a topic, per second.
+type TopicTraffic struct {
 	Topic      string
 	Messages   float64
-	Deliveries float64
+	Deliveries float64 // to edges
 }
 
-// Busiest returns the n topics with the most deliveries in the complete periods.
-func (s *trafficSampler) Busiest(n int) []TopicEstimate {
+// Busiest returns the n topics with the most deliveries in the complete periods of the last ten seconds.
+func (s *Traffic) Busiest(n int) []TopicTraffic {
 	s.mu.Lock()
 	last := slices.Clone(s.last)
 	s.mu.Unlock()
@@ -95,16 +97,16 @@ func (s *trafficSampler) Busiest(n int) []TopicEstimate {
 	}
 
 	seconds := last[len(last)-1].to.Sub(last[0].from).Seconds()
-	byTopic := map[string]TopicEstimate{}
+	byTopic := map[string]TopicTraffic{}
 	for _, p := range last {
 		for _, b := range p.sample {
 			share := float64(p.broadcasts) / float64(len(p.sample)) / seconds
 			t := byTopic[b.topic]
-			byTopic[b.topic] = TopicEstimate{b.topic, t.Messages + share, t.Deliveries + share*float64(b.edges)}
+			byTopic[b.topic] = TopicTraffic{b.topic, t.Messages + share, t.Deliveries + share*float64(b.edges)}
 		}
 	}
 
-	busiest := slices.SortedFunc(maps.Values(byTopic), func(a, b TopicEstimate) int {
+	busiest := slices.SortedFunc(maps.Values(byTopic), func(a, b TopicTraffic) int {
 		return cmp.Or(cmp.Compare(b.Deliveries, a.Deliveries), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Topic, b.Topic))
 	})
 	return busiest[:min(n, len(busiest))]

@@ -7,14 +7,14 @@ import (
 )
 
 func TestEstimateCoversTenSecondsWithLateTicks(t *testing.T) {
-	var s trafficSampler
+	var s Traffic
 	now := time.Unix(1e9, 0)
-	s.Advance(now)
-	s.Add("old", 100)
+	s.advance(now)
+	s.add("old", 100)
 	for range 6 {
-		s.Add("t", 3)
+		s.add("t", 3)
 		now = now.Add(2 * periodTime)
-		s.Advance(now)
+		s.advance(now)
 	}
 	if got := fmt.Sprintf("%.3v", s.Busiest(5)); got != "[{t 0.5 1.5}]" {
 		t.Error(got)
@@ -22,7 +22,7 @@ func TestEstimateCoversTenSecondsWithLateTicks(t *testing.T) {
 }
 
 func TestRateCountsEveryBroadcastOfTheLastPeriod(t *testing.T) {
-	var s trafficSampler
+	var s Traffic
 	now := time.Unix(1e9, 0)
 	for _, c := range []struct {
 		broadcasts int
@@ -30,10 +30,10 @@ func TestRateCountsEveryBroadcastOfTheLastPeriod(t *testing.T) {
 		want       float64
 	}{{0, 0, 0}, {5000, time.Second, 5000}, {30, time.Second / 2, 5000}, {0, time.Second, 20}, {0, time.Second, 0}} {
 		for range c.broadcasts {
-			s.Add("t", 3)
+			s.add("t", 3)
 		}
 		now = now.Add(c.passed)
-		s.Advance(now)
+		s.advance(now)
 		if got := s.Rate(); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}

@@ -16,7 +16,7 @@ func TestBusiestTopics(t *testing.T) {
 	b.announce(two, "room:1", "room:2")
 	b.announce(one, "room:2")
 	b.after(2 * ownership.ReleaseTimeout)
-	if got := b.Busiest(9); len(got) != 0 {
+	if got := b.Traffic.Busiest(9); len(got) != 0 {
 		t.Errorf("without messages: %v", got)
 	}
 	for range 20 { // seconds
@@ -26,7 +26,7 @@ func TestBusiestTopics(t *testing.T) {
 		b.after(time.Second)
 	}
 	want := []string{"room:2 3 6", "room:1 4 4", "nobody 1 0"}
-	got := b.Busiest(9)
+	got := b.Traffic.Busiest(9)
 	if len(got) != len(want) {
 		t.Fatalf("got %v", got)
 	}
@@ -35,11 +35,11 @@ func TestBusiestTopics(t *testing.T) {
 			t.Errorf("%d: got %s, want %s", i, s, want[i])
 		}
 	}
-	if got := b.Busiest(1); len(got) != 1 {
+	if got := b.Traffic.Busiest(1); len(got) != 1 {
 		t.Errorf("got %v instead of one topic", got)
 	}
 	b.after(20 * time.Second)
-	if got := b.Busiest(9); len(got) != 0 {
+	if got := b.Traffic.Busiest(9); len(got) != 0 {
 		t.Errorf("20 s later: %v", got)
 	}
 }
@@ -62,7 +62,7 @@ func TestBusiestTopicsAmongManyMessages(t *testing.T) {
 		}
 		b.after(time.Second)
 	}
-	got := b.Busiest(20)
+	got := b.Traffic.Busiest(20)
 	if len(got) != 20 || got[0].Topic != "busy" || math.Abs(got[0].Messages/second-0.25) > 0.06 {
 		t.Errorf("got %v", got)
 	}

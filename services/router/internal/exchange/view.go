@@ -122,7 +122,7 @@ func (x *Exchange) HandOver() {
 	defer x.commit()
 	x.handedOver = true
 	x.releasing = true
-	x.lastActive.Store(x.opts.Now().UnixNano())
+	x.pipeline.lastActive.Store(x.opts.Now().UnixNano())
 }
 
 // CanLeave reports whether a leaving router can stop. All edges and routers must have
@@ -144,6 +144,6 @@ func (x *Exchange) CanLeave() bool {
 	}
 
 	idle := x.routes.Idle() && x.logs.Idle() && !x.fences.Open()
-	quiet := now.Sub(time.Unix(0, x.lastActive.Load())) >= LeaveDelay
+	quiet := now.Sub(time.Unix(0, x.pipeline.lastActive.Load())) >= LeaveDelay
 	return idle && quiet && x.owners.Agreed() && x.audience.Edges.Moved(now)
 }

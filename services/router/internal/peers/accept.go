@@ -70,7 +70,7 @@ func (a *accepted) handle(m *meshv1.PeerRequest) error {
 		}
 	}
 
-	a.exchange.LearnTallies(m.GetTallies())
+	a.exchange.Disconnects.Learn(m.GetTallies())
 
 	joining := m.GetSubscriptions() != nil && a.joining()
 	if hasState(m) {

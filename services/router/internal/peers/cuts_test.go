@@ -148,7 +148,7 @@ func TestOnlyAPeerThatHasServedInterruptsSubscriptions(t *testing.T) {
 			t.Cleanup(func() { time.Sleep(time.Minute) }) // virtual time, until the timers of gRPC have ended
 			registry, p := cluster.NewRegistry(), ports{"a": bufconn.Listen(1 << 16), "b": bufconn.Listen(1 << 16)}
 			a, s := p.start(t, registry.Member(router("a", "a")), nil), &sink{}
-			if _, err := a.Subscribe(exchange.Filter{Prefix: true}, s); err != nil {
+			if _, err := a.Subscribe(fanout.Filter{Prefix: true}, s); err != nil {
 				t.Fatal(err)
 			}
 			var status *ownership.Status

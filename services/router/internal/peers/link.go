@@ -91,7 +91,7 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	if up {
 		timedOut := errors.Is(err, pump.ErrUnresponsive) || status.Code(err) == codes.DeadlineExceeded
 		if ctx.Err() == nil && !timedOut {
-			x.LinkClosed(id)
+			x.Absence.LinkClosed(id)
 		}
 		x.LinkDown(id, out)
 		if ctx.Err() == nil {

@@ -79,7 +79,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 // hello returns the first message of a stream, with the current rules for histories.
 func (m *Mesh) hello() *meshv1.Hello {
 	hello := proto.CloneOf(m.config.Self)
-	if rules := m.exchange.HistoryRules(); rules != nil {
+	if rules := m.exchange.Histories.Rules(); rules != nil {
 		hello.Histories = rules
 	}
 	return hello

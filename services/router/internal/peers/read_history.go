@@ -33,7 +33,7 @@ func (m *Mesh) ReadHistory(
 	deadline, _ := ctx.Deadline()
 
 	for {
-		page, owner, err := m.exchange.ReadHistory(ctx, req)
+		page, owner, err := m.exchange.Histories.Read(ctx, req)
 		conn, reachable := m.Conn(owner)
 		switch {
 		case err != nil && !time.Now().Before(deadline): // the wait for an owner has left the store too little time
