@@ -87,7 +87,7 @@ func describe(span trace.Span, r protocol.Report) {
 
 	switch none := (channel.Position{}); {
 	case r.Err != nil:
-		telemetry.Fail(span, r.Outcome.String(), r.Err.Error())
+		telemetry.Fail(span, r.Code.String(), r.Err.Error())
 	case r.Since != none && r.Start != none:
 		span.SetAttributes(telemetry.Recovered.Bool(r.Recovered))
 	}

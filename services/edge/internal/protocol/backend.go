@@ -68,7 +68,7 @@ type PushResponse struct {
 }
 
 // LeaveReason is the reason for the end of a channel.
-type LeaveReason int
+type LeaveReason uint8
 
 // The reasons.
 const (

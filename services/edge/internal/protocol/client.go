@@ -77,14 +77,14 @@ type Client struct {
 	pending      int32 // messages that wait, and pushes without a result
 	pendingBytes int32 // This is the size of the waiting messages, the joins in progress and the pushes at handlers.
 
-	version  phx.Version
-	deflate  bool
-	intake   intake
-	moving   bool // the client reconnects to another edge
-	broken   bool // it has sent an invalid message, so that later ones are ignored
-	banned   bool // no further message is handled, not even one that waits
-	closed   bool // the socket has ended
-	finished bool // [Finished] has been reported
+	version      phx.Version
+	deflate      bool
+	backpressure backpressure
+	moving       bool // the client reconnects to another edge
+	broken       bool // it has sent an invalid message, so that later ones are ignored
+	banned       bool // no further message is handled, not even one that waits
+	closed       bool // the socket has ended
+	finished     bool // [Finished] has been reported
 }
 
 // identity is the state that an idle client without a login does not need.
@@ -219,7 +219,7 @@ func (c *Client) Pending() int { return int(c.pending) }
 // NoPending reports whether the client waits for nothing.
 func (c *Client) NoPending() bool {
 	for _, ch := range c.channels {
-		if ch.busy() {
+		if ch.work.busy() {
 			return false
 		}
 	}
@@ -240,7 +240,7 @@ func (c *Client) paused() bool {
 	if c.closed {
 		return false
 	}
-	return c.intake == throttled || c.intake == blocked || c.waitUntil != 0
+	return c.backpressure == throttled || c.backpressure == blocked || c.waitUntil != 0
 }
 
 // gone reports whether the client receives nothing any more.
@@ -251,6 +251,13 @@ func (c *Client) gone() bool { return c.closed || c.banned }
 func (c *Client) who() *identity {
 	if c.identity == nil {
 		return &nobody
+	}
+	return c.identity
+}
+
+func (c *Client) ensureIdentity() *identity {
+	if c.identity == nil {
+		c.identity = new(identity)
 	}
 	return c.identity
 }
@@ -344,10 +351,10 @@ func (Tick) apply(s *step) {
 			j.tick(s)
 			return
 		}
-		c.watchRights(s)
-		c.watchCursor(s)
-		c.watchWarning(s)
+		c.checkRights(s)
+		c.checkCursor(s)
+		c.checkWarning(s)
 	})
 
-	s.watchSocket()
+	s.checkSocket()
 }

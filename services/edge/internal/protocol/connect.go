@@ -55,8 +55,8 @@ func (s *step) renewBy() time.Time {
 	return from.Add(s.Limits.Grace)
 }
 
-// watchSocket closes a socket whose grace time or login has ended. Otherwise it requests a tick for that time.
-func (s *step) watchSocket() {
+// checkSocket closes a socket whose grace time or login has ended. Otherwise it requests a tick for that time.
+func (s *step) checkSocket() {
 	tokenEnded := s.reachedOrWake(s.connectTokenEnds()) // At that tick, the channels ask for a new token.
 	if tokenEnded && !s.banned && s.reachedOrWake(s.renewBy()) {
 		s.ban(grant.ErrExpired.Error())

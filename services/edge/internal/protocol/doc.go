@@ -3,6 +3,9 @@
 // A [Client] is a state machine. [Client.Step] takes one event, an [Input], and returns [Effects]. The package
 // has no lock, clock, timer or goroutine, so a test can try every order of events.
 //
+// A [Channel] has four parts with their own state: a [header] encodes its frames, [access] has its token and its
+// handler's decision, [listing] its entry in the presence list, and [work] its queue.
+//
 // Each input has a method apply, in the file of its subject. A message of the client enters in waiting.go. A join
 // continues in join_start.go, join.go and join_reply.go, and a push in push.go and push_handler.go.
 //

@@ -27,7 +27,7 @@ type Effects struct {
 	step step // Keeping the current step here saves a heap allocation for each event.
 }
 
-// Effect is an [Outcome], a [ClaimChecked], or a type of this file. [Subscribe] and [GoLive] are pointers into
+// Effect is a [ResultCode], a [ClaimChecked], or a type of this file. [Subscribe] and [GoLive] are pointers into
 // their join, because short-lived allocations among the long-lived channels would fragment the heap.
 type Effect interface{ isEffect() }
 
@@ -219,7 +219,7 @@ type (
 	Resumed struct{ Recovered bool }
 )
 
-func (Outcome) isEffect()      {}
+func (ResultCode) isEffect()   {}
 func (Send) isEffect()         {}
 func (Close) isEffect()        {}
 func (Finished) isEffect()     {}

@@ -63,7 +63,7 @@ func (c *Channel) detach(s *step, why LeaveReason, last ...wsframe.Frame) {
 		c.phase = detached
 	}
 	s.changeReach()
-	c.setLeaveReason(why)
+	c.extra.setEnd(why)
 
 	// Deliveries stop first, so that no broadcast follows phx_close or phx_error.
 	s.do(Unsubscribe{c})
@@ -84,7 +84,7 @@ func (c *Channel) end(s *step, why LeaveReason, last ...wsframe.Frame) bool {
 	}
 
 	c.phase = ended
-	c.setLeaveReason(why)
+	c.extra.setEnd(why)
 	c.leaveHandler(s)
 	return true
 }
@@ -108,19 +108,13 @@ func (c *Channel) discardUntilJoin(s *step) {
 	}
 }
 
-// setLeaveReason keeps the reason for the handler. It also drops the replay, because the client receives nothing more.
-func (c *Channel) setLeaveReason(why LeaveReason) {
-	if c.extra != nil {
-		c.extra.leaveReason = uint8(why) //nolint:gosec // a constant
-		c.extra.replay = nil
+// setEnd keeps the reason for the handler. It also drops the replay, because the client receives nothing more. e may
+// be nil.
+func (e *extra) setEnd(why LeaveReason) {
+	if e != nil {
+		e.leaveReason = why
+		e.replay = nil
 	}
-}
-
-func (c *Channel) leaveReason() LeaveReason {
-	if c.extra == nil {
-		return LeftClosed
-	}
-	return LeaveReason(c.extra.leaveReason)
 }
 
 // unlist reports the end of a channel to presence.
@@ -133,16 +127,16 @@ func (c *Channel) unlist(s *step, why LeaveReason) {
 		s.do(Vacate{Channel: c, Returns: why == LeftLost || s.moving})
 	}
 	if c.watchesList() {
-		c.extra.watching = false
+		c.flags &^= watching
 		s.do(Unwatch{Channel: c, Returns: why == LeftClosed && s.moving})
 	}
 }
 
 // leaveHandler reports the end of a channel to its handler: once, and after the call in flight.
 func (c *Channel) leaveHandler(s *step) {
-	if c.extra != nil && c.extra.owesLeave && !c.busy() {
+	if c.access().owesLeave && !c.work.busy() {
 		c.extra.owesLeave = false
-		s.do(Leave{c, c.ns, c.caller(s), c.leaveReason()})
+		s.do(Leave{c, c.ns, c.caller(s), c.extra.leaveReason})
 	}
 }
 
@@ -161,16 +155,15 @@ func (c *Channel) leave(s *step, m phx.Message) {
 func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
 	c.reportEnding(s, why, reason)
 
-	topic := phx.Text(c.Name())
 	if reason == "" || !s.CloseReasonEvent {
-		return c.end(s, why, c.version.Close(c.joinRef(), topic, reason))
+		return c.end(s, why, c.closeFrame(reason))
 	}
 	event := c.Notice(eventClosed, phx.WithMember(nil, "reason", []byte(phx.Text(reason))))
-	return c.end(s, why, event, c.version.Close(c.joinRef(), topic, ""))
+	return c.end(s, why, event, c.closeFrame(""))
 }
 
 // fail ends the channel so that the client joins again.
-func (c *Channel) fail(s *step, why LeaveReason, outcome Outcome, err error, reason string) {
+func (c *Channel) fail(s *step, why LeaveReason, code ResultCode, err error, reason string) {
 	c.reportEnding(s, why, reason)
 	live := c.phase.receives()
 	endedNow := c.end(s, why)
@@ -178,10 +171,10 @@ func (c *Channel) fail(s *step, why LeaveReason, outcome Outcome, err error, rea
 		return
 	}
 
-	s.do(outcome)
+	s.do(code)
 	// A channel that was detached on an open socket has had its phx_error already.
 	if live || s.gone() {
-		s.sendResult(c.version.Error(c.joinRef(), phx.Text(c.Name()), reason), err)
+		s.sendResult(c.errorFrame(reason), err)
 		c.reconnect(s, why)
 	}
 }
@@ -212,7 +205,7 @@ func (c *Channel) lose(s *step, last ...wsframe.Frame) {
 	if c.phase == joined { // a second error would only restart the client's timer
 		c.reportEnding(s, LeftLost, channel.ErrUnavailable.Error())
 		s.do(channelLost)
-		last = append(last, c.version.Error(c.joinRef(), phx.Text(c.Name()), channel.ErrUnavailable.Error()))
+		last = append(last, c.errorFrame(channel.ErrUnavailable.Error()))
 	}
 	c.detach(s, LeftLost, last...)
 	c.reconnect(s, LeftLost)
@@ -347,11 +340,7 @@ func (s *step) ban(reason string) {
 	s.changeReach()
 
 	s.eachChannel(func(c *Channel) {
-		for len(c.waiting()) > 0 {
-			s.dequeue(c)
-			s.do(unreplied)
-		}
-
+		s.dropQueue(c, unreplied)
 		if j := c.pendingJoin(); j != nil {
 			j.disconnect(s)
 		} else {

@@ -204,10 +204,10 @@ func (j *join) authorize(s *step) bool {
 		err = c.checkUser(s)
 	}
 	if errors.Is(err, rights.ErrNotOwnTopic) {
-		c.reportNeededClaims(s, false)
+		j.reportNeededClaims(s, false)
 	}
 	if errors.Is(err, rights.ErrLoginWithoutTopics) {
-		c.reportNeededClaims(s, false)
+		j.reportNeededClaims(s, false)
 		j.reject(s, steps.LoginWithoutTopics, rejection{j.refusal(err), err, JoinUnauthorized})
 		return false
 	}
@@ -321,10 +321,10 @@ func (e Subscribed) apply(s *step) {
 func (j *join) handleVerified(s *step, e Verified) {
 	before := s.userOf(j.channel)
 	// The claims of the login override those of the token.
-	j.channel.extra.token = j.channel.sharedToken(s, s.who().login.Over(e.Grant))
+	j.channel.extra.token = s.sharedToken(s.who().login.Over(e.Grant), j.channel.extra.checksum)
 	j.tokenErr = e.Err
 	if errors.Is(e.Err, grant.ErrUnchecked) && j.channel.rules(s).Open() { // a reload can add the first keys
-		j.channel.keepSpare(s, s.dialect(j.channel.ns).JoinToken(j.params.json()))
+		j.channel.keepUnusedToken(s, s.dialect(j.channel.ns).JoinToken(j.params.json()))
 	}
 
 	j.updateUser(s, before)

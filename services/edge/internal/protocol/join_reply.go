@@ -23,7 +23,7 @@ func (j *join) accept(s *step) {
 	if c.extra != nil {
 		c.extra.expires = j.response.Expires
 	}
-	if err := cmp.Or(j.revoked, c.watchExpiry(s)); err != nil {
+	if err := cmp.Or(j.revoked, c.access().checkExpiry(s, c.rules(s))); err != nil {
 		j.refuse(s, JoinUnauthorized, err)
 		return
 	}
@@ -73,7 +73,7 @@ func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) 
 	p := &c.ns.Presence
 	edgeBuildsEntry := p.Enabled() && p.Key != namespace.KeyHandler
 	if err == nil && edgeBuildsEntry {
-		listed := c.rules(s).Listed(c.trustedToken(s), c.trustedUser(s))
+		listed := c.rules(s).Listed(c.trusted(s))
 		j.entry, err = rights.PresenceOf(p, j.params.json(), listed, s.Now)
 	}
 
@@ -136,7 +136,7 @@ func (e Opened) apply(s *step) {
 	case e.Err == nil:
 		j.reportResume(s)
 		j.admit(s, joined)
-		c.handleProgress(s, e.Progressed)
+		e.continueReplay(s)
 	case j.kicked != nil:
 		j.replyKicked(s)
 	default:
@@ -150,7 +150,12 @@ func (e Opened) apply(s *step) {
 func (j *join) admit(s *step, p phase) {
 	c := j.channel
 	c.phase = p
-	c.prepareLeave(s)
+	if c.extra != nil { // the handler receives the end, also if it was not called for the join
+		c.extra.owesLeave = c.ns.CallsHandler()
+	}
+	if s.gone() {
+		c.extra.setEnd(LeftClosed)
+	}
 	if p == joined && j.kicked == nil && j.revoked == nil {
 		c.list(s, j.entry)
 		j.keepTracked(s)
@@ -158,7 +163,7 @@ func (j *join) admit(s *step, p phase) {
 
 	s.do(JoinedOK)
 	s.do(JoinWorked{c})
-	c.reportNeededClaims(s, true)
+	j.reportNeededClaims(s, true)
 	j.finish(s, JoinedOK, nil)
 
 	switch {
@@ -174,29 +179,19 @@ func (j *join) admit(s *step, p phase) {
 		c.noteGap(s)
 	}
 
-	c.watchRights(s)
-	c.watchCursor(s)
-}
-
-// prepareLeave makes the handler receive the end, also if it was not called for the join.
-func (c *Channel) prepareLeave(s *step) {
-	if c.extra != nil {
-		c.extra.owesLeave = c.ns.CallsHandler()
-	}
-	if s.gone() {
-		c.setLeaveReason(LeftClosed)
-	}
+	c.checkRights(s)
+	c.checkCursor(s)
 }
 
 // finish removes the join from its channel.
-func (j *join) finish(s *step, outcome Outcome, err error) {
+func (j *join) finish(s *step, code ResultCode, err error) {
 	j.releaseParams(s)
 	j.channel.work = nil
 	if rest := j.work; len(rest.queue) > 0 { // copied, to release the memory of the join
 		j.channel.work = &work{queue: rest.queue}
 	}
 
-	s.endSpan(&j.span, j.channel, outcome, err)
+	s.endSpan(&j.span, j.channel, code, err)
 	if j.listed != nil {
 		j.listed.unlist(s, LeftReplaced)
 	}
@@ -204,14 +199,14 @@ func (j *join) finish(s *step, outcome Outcome, err error) {
 
 // rejection is the error reply to a join.
 type rejection struct {
-	frame   wsframe.Frame
-	err     error
-	outcome Outcome
+	frame wsframe.Frame
+	err   error
+	code  ResultCode
 }
 
 // refuse rejects the join because a token or a handler does not allow it.
-func (j *join) refuse(s *step, outcome Outcome, err error) {
-	j.reject(s, Reason(err), rejection{j.refusal(err), err, outcome})
+func (j *join) refuse(s *step, code ResultCode, err error) {
+	j.reject(s, Reason(err), rejection{j.refusal(err), err, code})
 }
 
 // refuseForHandler passes the handler's own error reply on to the client.
@@ -286,7 +281,7 @@ func (j *join) sendRejection(s *step) {
 	r := j.rejection
 	c := j.channel
 	frames := j.withOldClose(r.frame)
-	s.do(r.outcome)
+	s.do(r.code)
 	s.sendResult(frames[0], r.err)
 	s.send(frames[1:]...)
 
@@ -301,8 +296,8 @@ func (j *join) sendRejection(s *step) {
 	if j.listed.watchesList() || c.NeedsListTwice() {
 		s.noteDeparture(c.topic)
 	}
-	j.finish(s, r.outcome, r.err)
-	switch r.outcome {
+	j.finish(s, r.code, r.err)
+	switch r.code {
 	case JoinFailed:
 		c.end(s, LeftLost)
 		c.reconnect(s, LeftLost)

@@ -35,14 +35,14 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 
 	ns := s.Namespaces.Of(name)
 	params := Payload{m.Payload, m.Binary}
-	r, outcome, err := readJoin(s, old, ns, name, params)
+	r, code, err := readJoin(s, old, ns, name, params)
 	if err != nil {
-		s.traceRefusal(a, nil, outcome, err)
+		s.traceRefusal(a, nil, code, err)
 		s.do(Rejected{name, s.User(), err.Error(), ""})
 		if errors.Is(err, errUnmatched) {
-			s.refuseUnmatched(waited, outcome)
+			s.refuseUnmatched(waited, code)
 		} else {
-			s.do(outcome)
+			s.do(code)
 			s.sendResult(s.version.Refusal(m.JoinRef, m.Ref, m.Topic, err.Error()), err)
 		}
 		return old
@@ -89,16 +89,16 @@ func (c *Channel) yieldToShedJoin(s *step) {
 	}
 
 	// Unlike end, this keeps the queue, which belongs to the refused join.
-	c.detach(s, LeftReplaced, c.version.Close(c.joinRef(), phx.Text(c.Name()), ""))
+	c.detach(s, LeftReplaced, c.closeFrame(""))
 	c.phase = ended
 	c.leaveHandler(s)
 }
 
-// readJoin checks the topic and the limit of channels, and lets the dialect read the join. The outcome applies only
+// readJoin checks the topic and the limit of channels, and lets the dialect read the join. The result code applies only
 // with an error.
 func readJoin(
 	s *step, old *Channel, ns *namespace.Namespace, name string, params Payload,
-) (JoinRequest, Outcome, error) {
+) (JoinRequest, ResultCode, error) {
 	others := 0
 	for _, c := range s.channels {
 		if c != old && c.phase != ended {
@@ -121,7 +121,7 @@ func readJoin(
 }
 
 func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) *Channel {
-	c := &Channel{topic: s.sharedTopic, ref: m.JoinRef, ns: ns, version: r.Format.Version}
+	c := &Channel{header: header{topic: s.sharedTopic, ref: m.JoinRef, version: r.Format.Version}, ns: ns}
 	if c.topic != r.Topic {
 		c.topic = strings.Clone(r.Topic)
 	}
@@ -148,7 +148,7 @@ func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) 
 	// A JSON Web Token begins with eyJ. Searching for that avoids parsing the parameters of every plain join.
 	mayHaveUnusedToken := !usesClaims && !m.Binary && bytes.Contains(m.Payload, []byte(`"eyJ`))
 	if mayHaveUnusedToken {
-		c.keepSpare(s, s.dialect(ns).JoinToken(m.Payload))
+		c.keepUnusedToken(s, s.dialect(ns).JoinToken(m.Payload))
 	}
 	return c
 }
@@ -161,7 +161,7 @@ func (j *join) replace(s *step, old *Channel) {
 	sameTopic := old.topic == j.channel.topic // otherwise one is private, and the other public
 	if !old.phase.receives() {
 		old.work = nil
-		old.end(s, old.leaveReason())
+		old.end(s, old.access().leaveReason)
 		old.leaveHandler(s)
 		return
 	}

@@ -47,18 +47,18 @@ func (l Limits) Validate() error {
 // it behind a push that has timed out.
 const FinishTime = 90 * time.Second
 
-// intake is the state of the backpressure on a client.
+// backpressure says whether the edge reads a client that has many pending messages.
 //
 // A backlog takes the client from flowing to throttled. That pause also holds up its heartbeats, so it ends at
 // [step.pauseEnd], and the client is shedding. It is throttled again if that time moves into the future, and blocked
 // if [step.shedIfFull] finds it at its ceiling. Every state returns to flowing when the backlog has shrunk.
-type intake uint8
+type backpressure uint8
 
 const (
-	flowing   intake = iota // little is pending
-	throttled               // much is pending, so further messages wait in the client
-	shedding                // the pause has ended, so they are read, and refused if they do not fit
-	blocked                 // even the refusals that wait for their turn do not fit, so the client is not read
+	flowing   backpressure = iota // little is pending
+	throttled                     // much is pending, so further messages wait in the client
+	shedding                      // the pause has ended, so they are read, and refused if they do not fit
+	blocked                       // even the refusals that wait for their turn do not fit, so the client is not read
 )
 
 // How long heartbeats and other channels can wait behind a backlog.
@@ -74,7 +74,7 @@ const (
 // pauses delay a heartbeat as much as a long one, so they share maxThrottle. The client regains that
 // time while little is pending.
 func (s *step) throttle() {
-	wasBacklogged := s.intake != flowing
+	wasBacklogged := s.backpressure != flowing
 	backlogged := s.full()
 	if wasBacklogged {
 		backlogged = int(s.pending) > s.Limits.Unanswered/2 || int(s.pendingBytes) > s.Limits.Waiting/2
@@ -90,18 +90,18 @@ func (s *step) throttle() {
 		// One formula serves both directions. A new pause is shorter by the time that is not regained yet, and after a
 		// pause, the time that was not used need not be regained.
 		p.budgetAt = now + maxThrottle - max(p.budgetAt-now, 0)
-		s.intake = flowing
+		s.backpressure = flowing
 		if backlogged {
-			s.intake = throttled
+			s.backpressure = throttled
 			s.do(Limited{Limit: steps.PushBacklog})
 		}
 	}
 
-	dependsOnTime := s.intake == throttled || s.intake == shedding
+	dependsOnTime := s.backpressure == throttled || s.backpressure == shedding
 	if dependsOnTime && !s.closed {
-		s.intake = throttled
+		s.backpressure = throttled
 		if s.reachedOrWake(s.pauseEnd()) && !s.holdsLargeJoins() {
-			s.intake = shedding
+			s.backpressure = shedding
 		}
 	}
 }
@@ -148,9 +148,9 @@ const (
 	minPause = 50 * time.Millisecond
 )
 
-// pace pauses a client that exceeds the rate. If the client is already paused for
+// limitRate pauses a client that exceeds the rate. If the client is already paused for
 // another reason, the message is counted, and a later message causes the pause.
-func (s *step) pace() {
+func (s *step) limitRate() {
 	if s.Limits.Rate == 0 {
 		return
 	}
@@ -159,7 +159,7 @@ func (s *step) pace() {
 	s.bucketEmptyAt = max(s.bucketEmptyAt, now) + time.Second/time.Duration(s.Limits.Rate)
 	if ahead := s.bucketEmptyAt - now - burst; ahead > 0 && !s.paused() {
 		pause := max(ahead, minPause)
-		s.do(paced)
+		s.do(rateLimited)
 		s.do(Limited{Limit: steps.PushRate, Pause: pause})
 		s.pauseFor(pause)
 	}
@@ -174,6 +174,6 @@ func (s *step) pauseFor(d time.Duration) {
 
 func (Control) apply(s *step) {
 	if !s.gone() && !s.broken {
-		s.pace()
+		s.limitRate()
 	}
 }

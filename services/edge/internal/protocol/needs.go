@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -47,12 +48,10 @@ func (e ClaimChecked) Explain() string {
 // reportNeededClaims reports whether the client has the claims that the channel's rules need, and that no client has
 // had so far. A guest is no evidence either way. For a rejected join, only the claims in the topics count, because a
 // handler had no chance to name the user.
-func (c *Channel) reportNeededClaims(s *step, admitted bool) {
-	t := c.token()
+func (j *join) reportNeededClaims(s *step, admitted bool) {
+	c := j.channel
+	t := cmp.Or(c.access().token, s.who().token)
 	user := s.userOf(c)
-	if t == nil {
-		t = s.who().token
-	}
 	if t == nil && user == "" {
 		return
 	}

@@ -60,7 +60,7 @@ func (s *step) fits(c *Channel, m message) bool {
 	switch {
 	case s.Crowded:
 		return s.Waiting()+int(sizeOf(m.Message)) <= crowdedBytes
-	case s.intake < shedding || s.Now.Before(s.pauseEnd()): // a pause follows if necessary
+	case s.backpressure < shedding || s.Now.Before(s.pauseEnd()): // a pause follows if necessary
 		return true
 	case isStale(queue, m.arrived) && s.full(): // more messages would only wait until their client gives up
 		return false
@@ -111,30 +111,15 @@ func (s *step) shedIfFull(c *Channel, topic string, m *message) bool {
 	m.Payload = key
 	m.shed = eventOf(m.Message) != channel.EventLeave
 
-	atCeiling := s.intake == shedding && s.Waiting() >= s.ceiling()
+	atCeiling := s.backpressure == shedding && s.Waiting() >= s.ceiling()
 	if atCeiling && len(c.waiting()) > 0 && !c.refusesAtOnce(*m) {
-		s.intake = blocked
+		s.backpressure = blocked
 	}
 	if sizeOf(m.Message) > crowdedBytes { // even its reply would need too much
 		s.broken = true
 		s.do(Close{wsframe.CodePolicy, channel.ErrOverloaded.Error()})
 	}
 	return !s.broken
-}
-
-// refusesAtOnce reports whether m is a push that was shed, and whose refusal need not wait for its
-// turn. Only clients with keys depend on the order of errors. c may be nil.
-func (c *Channel) refusesAtOnce(m message) bool {
-	if !m.shed || c == nil {
-		return false
-	}
-	forJoinedChannel := c.phase.takesPushes() && m.JoinRef == c.ref
-	if !forJoinedChannel || !isPush(m) {
-		return false
-	}
-
-	_, _, keyed := pushkey.Parse(termText(m.Ref))
-	return !keyed && m.Payload == nil
 }
 
 // errShed is the error for a message that [step.shedIfFull] has emptied.

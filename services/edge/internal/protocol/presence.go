@@ -15,17 +15,39 @@ const ErrNoFields rights.Error = "payload must be a JSON object"
 
 const errNotListed rights.Error = "not in the presence list"
 
+// listing remembers a channel's entry in the presence list, but only if the client or its next token can change it.
+// After an untrack, the entry keeps its key for the next track, and has no Meta.
+type listing struct{ entry *Presence }
+
+// listed reports whether the remembered entry is in the list.
+func (l *listing) listed() bool { return l.entry != nil && l.entry.Meta != nil }
+
+// remember records the new entry of a channel with these options. nil is an untrack.
+func (l *listing) remember(entry *Presence, p *namespace.Presence, o Options) {
+	clientTracks := o.Key != "" && p.Enabled()
+	canChange := entry != nil && (clientTracks || entry.ByClient || rights.ShowsClaims(p))
+
+	switch {
+	case canChange || len(p.Update) > 0:
+		l.entry = entry
+	case entry != nil: // a handler has replaced the entry
+		l.entry = nil
+	case l.entry != nil:
+		l.entry = &Presence{Key: l.entry.Key, ByClient: l.entry.ByClient}
+	}
+}
+
 // list reports a joined channel to presence. entry is nil if the client is not in the list.
 func (c *Channel) list(s *step, entry *Presence) {
-	entry = c.compareKey(s, entry)
+	user := s.userOf(c)
+	entry = withUser(entry, user)
 	clientWatches := s.Presence && c.options().Watches
 	if c.ns.Presence.Enabled() || clientWatches {
-		c.extra.watching = true
-		c.rememberEntry(entry)
+		c.flags |= watching
+		c.extra.remember(entry, &c.ns.Presence, c.extra.options)
 		s.do(Watch{c, entry, c.ns.Presence.MaxListed})
 	}
 
-	user := s.userOf(c)
 	if entry != nil && entry.Verified() {
 		user = cmp.Or(user, entry.Key)
 	}
@@ -34,55 +56,29 @@ func (c *Channel) list(s *step, entry *Presence) {
 }
 
 // watchesList reports whether the channel, which may be nil, receives the presence list.
-func (c *Channel) watchesList() bool { return c != nil && c.extra != nil && c.extra.watching }
+func (c *Channel) watchesList() bool { return c != nil && c.flags&watching != 0 }
 
-// compareKey returns the entry, which may be nil, with [Presence.IsUser] set for the current user of the channel.
-func (c *Channel) compareKey(s *step, entry *Presence) *Presence {
+// withUser returns the entry, which may be nil, with [Presence.IsUser] set for the current user of its channel.
+func withUser(entry *Presence, user string) *Presence {
 	if entry == nil || !entry.ByClient {
 		return entry
 	}
 
 	compared := *entry
-	compared.IsUser = entry.Key == s.userOf(c)
+	compared.IsUser = entry.Key == user
 	return &compared
 }
 
 // recheckKey reports the entry of the channel again if its key has become the user of the channel, or has ceased to be.
 func (c *Channel) recheckKey(s *step) {
-	inList := c.extra != nil && c.extra.entry != nil && c.extra.entry.Meta != nil
-	if !inList {
+	if c.extra == nil || !c.extra.listed() {
 		return
 	}
 
 	entry := c.extra.entry
-	if c.compareKey(s, entry).IsUser != entry.IsUser {
+	if withUser(entry, s.userOf(c)).IsUser != entry.IsUser {
 		presenceChange{track: entry}.execute(s, c)
 	}
-}
-
-// rememberEntry keeps the entry of the channel, if the client or its next token can change it.
-func (c *Channel) rememberEntry(entry *Presence) {
-	switch {
-	case c.entryCanChange(entry):
-		c.extra.entry = entry
-	case entry != nil: // a handler has replaced the entry
-		c.extra.entry = nil
-	case c.extra.entry != nil:
-		c.extra.entry = &Presence{Key: c.extra.entry.Key, ByClient: c.extra.entry.ByClient} // for the next track
-	}
-}
-
-// entryCanChange reports whether an update, a track or a new token can build on the entry, which may be nil.
-func (c *Channel) entryCanChange(entry *Presence) bool {
-	p := &c.ns.Presence
-	if len(p.Update) > 0 {
-		return true
-	}
-	if entry == nil {
-		return false
-	}
-	clientTracks := c.extra.options.Key != "" && p.Enabled()
-	return clientTracks || entry.ByClient || rights.ShowsClaims(p)
 }
 
 // renewEntry applies the claims of a new token to the entry of the channel. old has the listed claims of the
@@ -102,7 +98,7 @@ func (c *Channel) renewEntry(s *step, old *rights.Token) error {
 		return nil
 	}
 
-	renewed, err := rights.RenewPresence(*entry, p.Meta, old, c.rules(s).Listed(c.token(), s.userOf(c)))
+	renewed, err := rights.RenewPresence(*entry, p.Meta, old, c.rules(s).Listed(c.access().token, s.userOf(c)))
 	switch {
 	case err != nil:
 	case j != nil:
@@ -128,25 +124,26 @@ func (change presenceChange) execute(s *step, c *Channel) {
 		return
 	}
 
-	entry := c.compareKey(s, change.track)
+	entry := withUser(change.track, s.userOf(c))
 	switch {
-	case c.extra.watching && change.untrack:
-		c.rememberEntry(nil)
-		s.do(Track{c, nil})
-	case c.extra.watching:
-		c.rememberEntry(entry)
+	case c.watchesList():
+		if change.untrack {
+			entry = nil
+		}
 		s.do(Track{c, entry})
 	case change.watch:
-		c.extra.watching = true
-		c.rememberEntry(entry)
+		c.flags |= watching
 		s.do(Watch{c, entry, c.ns.Presence.MaxListed})
+	default:
+		return
 	}
+	c.extra.remember(entry, &c.ns.Presence, c.extra.options)
 }
 
 // changeForUpdate returns the change for [UpdatesEntry]. The rule for pushes does not apply to it.
 func changeForUpdate(s *step, c *Channel, m phx.Message) (presenceChange, error) {
 	allowed := c.ns.Presence.Update
-	switch err := c.rules(s).MayWrite(c.token()); {
+	switch err := c.rules(s).MayWrite(c.access().token); {
 	case err != nil:
 		return presenceChange{}, err
 	case len(allowed) == 0:
@@ -174,7 +171,7 @@ func changeForTrack(s *step, c *Channel, r PushRequest) (presenceChange, error) 
 		return presenceChange{}, ErrNoFields
 	}
 
-	listed := c.rules(s).Listed(c.token(), s.userOf(c))
+	listed := c.rules(s).Listed(c.access().token, s.userOf(c))
 	meta := rights.WithClaims(bytes.Clone(r.Meta), p.Meta, listed)
 	entry := &Presence{Key: c.extra.options.Key, Meta: meta, ByClient: true}
 

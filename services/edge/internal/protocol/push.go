@@ -70,7 +70,7 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 	earlierFailed := c.work != nil && c.work.keyFailed
 	invalidKey := key == "" || len(key) > pushkey.MaxLen
 	switch {
-	case c.replacementOverdue(s):
+	case !s.closed && c.work.joinOverdue(s.Now): // on a closed socket, no client waits for that join
 		p.deny(s, a, PushFailed, channel.ErrUnavailable)
 	case keyed && follows && earlierFailed: // it would overtake the retry of the earlier push
 		p.deny(s, a, PushFailed, errEarlier)
@@ -93,13 +93,6 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 	return true
 }
 
-// replacementOverdue reports whether a join in the queue has waited for replaceWait. On a closed socket, no client
-// waits for that join, so the pushes before it keep their turn.
-func (c *Channel) replacementOverdue(s *step) bool {
-	joinWaits := c.work != nil && !s.closed && !c.work.replaceBy.IsZero()
-	return joinWaits && !s.Now.Before(c.work.replaceBy)
-}
-
 // decide applies the rules of the namespace to an event for other clients, and then refuses, relays or executes it, or
 // calls the handler. It returns false, without any effect, if the push has to wait for earlier ones.
 func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
@@ -108,7 +101,7 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 	b := channel.Broadcast{Topic: c.topic, Event: r.Event, Binary: m.Binary, Payload: m.Payload}
 
 	var change presenceChange
-	err := cmp.Or(c.rules(s).MayPush(c.token()), r.Err)
+	err := cmp.Or(c.rules(s).MayPush(c.access().token), r.Err)
 	invalid := channel.ValidateEvent(r.Event)
 	switch {
 	case len(r.Event) > channel.MaxEventLen:
@@ -120,7 +113,7 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 		change, err = changeForTrack(s, c, r)
 	case !c.ns.AllowsEvent(s.dialect(c.ns).EventName(b)):
 		err = ErrEventDenied
-	case byHandler && c.lostUser(s):
+	case byHandler && p.lostUser(s):
 		err = grant.ErrExpired
 	case !byHandler && !canRelay(&m, &b):
 		return p.crash(s, a, ErrNoFields)
@@ -198,7 +191,7 @@ func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 		b.Payload = bytes.Clone(b.Payload)
 	} else {
 		var err error
-		b.Payload, err = withSender(s, c, m)
+		b.Payload, err = p.withSender(s, m)
 		if err != nil {
 			p.deny(s, a, pushDenied, err)
 			return
@@ -234,13 +227,14 @@ func classify(s *step, ns *namespace.Namespace, b *channel.Broadcast, latestKey 
 }
 
 // withSender returns the payload with the verified sender.
-func withSender(s *step, c *Channel, m phx.Message) ([]byte, error) {
-	if c.lostUser(s) {
+func (p *Push) withSender(s *step, m phx.Message) ([]byte, error) {
+	c := p.channel
+	if p.lostUser(s) {
 		return nil, grant.ErrExpired
 	}
 
 	sender := phx.Null
-	if user := c.trustedUser(s); user != "" {
+	if _, user := c.trusted(s); user != "" {
 		sender = phx.Text(user)
 	}
 	return s.dialect(c.ns).WithField(m, c.ns.Sender, sender)
@@ -248,16 +242,15 @@ func withSender(s *step, c *Channel, m phx.Message) ([]byte, error) {
 
 func (e Published) apply(s *step) {
 	p := e.Push
-	switch {
-	case e.Err != nil:
+	if e.Err != nil {
 		s.do(PushRejected{Topic: p.channel.topic, Reason: Reason(e.Err)})
 		p.refuse(s, PushFailed, e.Err)
-		p.finish(s)
-	default:
+	} else {
 		s.do(PushWorked{p.channel})
 		p.reply(s, p.ok(), nil)
-		p.finish(s)
 	}
+
+	p.finish(s)
 	s.advance(p.channel)
 }
 
@@ -276,14 +269,14 @@ func (p *Push) finish(s *step) {
 func (p *Push) ok() wsframe.Frame { return p.channel.version.OK(p.channel.replyRef(), p.ref, p.topic) }
 
 // deny refuses a push that has no span yet.
-func (p *Push) deny(s *step, a attempt, outcome Outcome, err error) {
-	s.traceRefusal(a, p.channel, outcome, err)
+func (p *Push) deny(s *step, a attempt, code ResultCode, err error) {
+	s.traceRefusal(a, p.channel, code, err)
 	s.do(PushRejected{a.topic, a.event, Reason(err), ""})
-	p.refuse(s, outcome, err)
+	p.refuse(s, code, err)
 }
 
-func (p *Push) refuse(s *step, outcome Outcome, err error) {
-	s.do(outcome)
+func (p *Push) refuse(s *step, code ResultCode, err error) {
+	s.do(code)
 	p.reply(s, refusalOf(p.channel.version, p.channel.replyRef(), p.ref, p.topic, err), err)
 }
 

@@ -72,7 +72,7 @@ func (e PushReplied) apply(s *step) {
 	switch {
 	case p.keepsWaiting(s, e.Err):
 		s.do(p.call.retry)
-		p.channel.renewEarly(s)
+		p.renewEarly(s)
 	case errors.Is(e.Err, limits.ErrHandler): // the handler has not run, so the channel can go on
 		p.refuse(s, PushFailed, errTooLarge)
 		p.endCall(s, PushFailed, errors.Join(errTooLarge, limits.ErrHandler))
@@ -166,23 +166,23 @@ func (p *Push) conclude(s *step, r PushResponse) {
 	}
 }
 
-// endCall reports the outcome to the log and the trace, and releases the push. outcome applies only with an error.
-func (p *Push) endCall(s *step, outcome Outcome, err error) {
+// endCall reports the result code to the log and the trace, and releases the push. code applies only with an error.
+func (p *Push) endCall(s *step, code ResultCode, err error) {
 	topic := p.channel.topic
 	event := p.call.span.Facts.Event
 	switch {
 	case err == nil:
 		s.do(PushWorked{p.channel})
-	case outcome == pushDenied:
+	case code == pushDenied:
 		s.do(PushRejected{topic, event, "refused by the handler", Reason(err)})
 	case errors.Is(err, limits.ErrHandler):
 		s.do(PushRejected{topic, event, limits.ErrHandler.Error(), ""})
-	case outcome == crashed:
+	case code == crashed:
 		s.do(PushRejected{topic, event, "handler crashed", err.Error()})
 	default:
 		s.do(PushRejected{topic, event, Reason(err), ""})
 	}
 
-	s.endSpan(p.Span(), p.channel, outcome, err)
+	s.endSpan(p.Span(), p.channel, code, err)
 	p.finish(s)
 }

@@ -26,15 +26,12 @@ func (s *step) noteDeparture(topic string) {
 	if s.gone() {
 		return
 	}
-	if s.identity == nil {
-		s.identity = new(identity)
-	}
 
 	left := slices.DeleteFunc(s.pruneDepartures(), func(d departure) bool { return d.topic == topic })
 	if len(left) >= s.Limits.Channels {
 		left = slices.Delete(left, 0, 1)
 	}
-	s.identity.departures = new(append(left, departure{topic, s.Now.Sub(s.Start)}))
+	s.ensureIdentity().departures = new(append(left, departure{topic, s.Now.Sub(s.Start)}))
 }
 
 // pruneDepartures forgets the departures that are older than rejoinTime, and returns the rest.
@@ -50,6 +47,3 @@ func (s *step) pruneDepartures() departures {
 func (ds departures) include(topic string) bool {
 	return slices.ContainsFunc(ds, func(d departure) bool { return d.topic == topic })
 }
-
-// NeedsListTwice reports whether the client may hold presence diffs of an earlier channel.
-func (c *Channel) NeedsListTwice() bool { return c.traits&rejoined != 0 }

@@ -17,50 +17,48 @@ import (
 // Some changes need the parameters of the join, which no channel keeps. Such a channel continues
 // with its old namespace and causes [Outdated], until a Reload with Rejoin ends it.
 type Reload struct {
-	Tokens  map[string]Verified     // the results for [Client.SpareTokens]
+	Tokens  map[string]Verified     // the results for [Client.UnusedTokens]
 	Revoked func(*grant.Grant) bool // reports whether a token would be rejected now; nil for never
 	Occupy  bool                    // report the socket and its channels again, because other events are selected
 	Rejoin  bool                    // end the channels that still have an old namespace, so that they join again
 }
 
-// maxSpare is the size of the largest token that a channel keeps for later rules.
-const maxSpare = 16 << 10
+// maxUnusedToken is the size of the largest token that a channel keeps for later rules.
+const maxUnusedToken = 16 << 10
 
 // worthKeeping reports whether a text is small enough, and begins like a JSON Web Token.
 func worthKeeping(token string) bool {
-	return strings.HasPrefix(token, "eyJ") && len(token) <= maxSpare
+	return strings.HasPrefix(token, "eyJ") && len(token) <= maxUnusedToken
 }
 
-// keepSpare stores a token that the rules of the channel do not use. A reload can make it necessary.
+// keepUnusedToken stores a token that the rules of the channel do not use. A reload can make it necessary.
 // The channels of a client share one copy, because a stream sends its token once for all its joins.
-func (c *Channel) keepSpare(s *step, token string) {
+func (c *Channel) keepUnusedToken(s *step, token string) {
 	if !worthKeeping(token) {
 		return
 	}
 
-	if c.extra == nil {
-		c.extra = new(extra)
-	}
-
+	c.ensureExtra()
 	for _, other := range s.channels {
-		if other.extra != nil && other.extra.spareToken == token {
-			c.extra.spareToken = other.extra.spareToken
+		if other.access().unusedToken == token {
+			c.extra.unusedToken = other.extra.unusedToken
 			return
 		}
 	}
-	c.extra.spareToken = strings.Clone(token)
+	c.extra.unusedToken = strings.Clone(token)
 }
 
-// SpareTokens returns the unverified tokens that the channels need under other namespaces.
-func (c *Client) SpareTokens(names *namespace.Set) (tokens []string) {
+// UnusedTokens returns the unverified tokens that the channels need under other namespaces.
+func (c *Client) UnusedTokens(names *namespace.Set) (tokens []string) {
 	for _, ch := range c.channels {
-		if ch.extra == nil || ch.extra.spareToken == "" || slices.Contains(tokens, ch.extra.spareToken) {
+		token := ch.access().unusedToken
+		if token == "" || slices.Contains(tokens, token) {
 			continue
 		}
 
 		rules := rights.Rules{Namespace: names.Of(ch.Name()), Private: ch.private()}
 		if rules.Namespace != nil && rules.UsesClaims() {
-			tokens = append(tokens, ch.extra.spareToken)
+			tokens = append(tokens, token)
 		}
 	}
 	return tokens
@@ -114,24 +112,24 @@ func (e Reload) apply(s *step) {
 			return
 		}
 
-		e.review(s, c.token())
+		e.review(s, c.access().token)
 		ns := s.Namespaces.Of(c.Name())
 		if j := c.pendingJoin(); j != nil {
 			j.applyReload(s, ns)
 			return
 		}
 
-		if err := c.applyReload(s, ns, e); err != nil {
+		if err := e.applyTo(s, c, ns); err != nil {
 			c.expire(s, err)
 		}
 
-		c.watchRights(s)
+		c.checkRights(s)
 		if e.Occupy && c.flags&occupying != 0 {
 			s.do(Occupy{c, s.userOf(c)})
 		}
 	})
 
-	s.watchSocket()
+	s.checkSocket()
 }
 
 // review records in a token, which may be nil, whether the new keys have revoked or restored it.
@@ -144,24 +142,26 @@ func (e Reload) review(s *step, t *rights.Token) {
 // applyReload gives a join its new namespace. If the stages that it has passed would differ, the client
 // joins again.
 func (j *join) applyReload(s *step, ns *namespace.Namespace) {
-	c := j.channel
 	switch {
-	case ns != nil && c.sameStages(s, ns):
-		c.ns = ns
+	case ns != nil && j.sameStages(s, ns):
+		j.channel.ns = ns
 	case j.revoked == nil:
 		j.revoked = rights.ErrRulesChanged
 	}
 }
 
-// sameStages reports whether a join of the channel would pass the same stages under another namespace.
-func (c *Channel) sameStages(s *step, ns *namespace.Namespace) bool {
-	change := namespace.EffectsOf(ns, c.ns)
-	return !change.Recheck && !change.Rejoin && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims()
+// sameStages reports whether the join would pass the same stages under another namespace.
+func (j *join) sameStages(s *step, ns *namespace.Namespace) bool {
+	change := namespace.EffectsOf(ns, j.channel.ns)
+	old := j.channel.rules(s)
+	next := old
+	next.Namespace = ns
+	return !change.Recheck && !change.Rejoin && next.UsesClaims() == old.UsesClaims()
 }
 
-// applyReload gives a channel its new namespace, or returns the reason why it ends. If the change needs a new join,
+// applyTo gives a channel its new namespace, or returns the reason why it ends. If the change needs a new join,
 // the channel keeps its old namespace for now; see [Reload].
-func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error {
+func (e Reload) applyTo(s *step, c *Channel, ns *namespace.Namespace) error {
 	switch {
 	case ns == c.ns:
 		return nil
@@ -170,8 +170,9 @@ func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error 
 	}
 
 	change := namespace.EffectsOf(ns, c.ns)
-	rules := c.rulesIn(s, ns)
-	token := c.token()
+	rules := c.rules(s)
+	rules.Namespace = ns
+	token := c.access().token
 
 	// The new rules may need a token that the old ones have ignored, or that could not be verified.
 	var invalid error
@@ -179,7 +180,7 @@ func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error 
 	hasNoCurrentToken := !c.rules(s).UsesClaims() || recheckLacksToken
 	gainsToken := rules.UsesClaims() && hasNoCurrentToken
 	if gainsToken {
-		token, invalid = c.tokenAfterReload(s, e)
+		token, invalid = e.tokenFor(c.access(), s.who())
 		if err := s.checkToken(token); err != nil {
 			return err
 		}
@@ -193,7 +194,7 @@ func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error 
 	}
 
 	switch {
-	case rules.PushOnly(token) != c.rules(s).PushOnly(c.token()): // only a join can change the subscription
+	case rules.PushOnly(token) != c.rules(s).PushOnly(c.access().token): // only a join can change the subscription
 		return rights.ErrRulesChanged
 	case !change.Rejoin:
 		c.adoptNamespace(s, ns, token, gainsToken)
@@ -207,21 +208,21 @@ func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error 
 	return nil
 }
 
-// tokenAfterReload returns the token that a join would have now: the latest one of the channel, which earlier
+// tokenFor returns the token that a join would have now: the latest one of the channel, which earlier
 // rules may have verified, or else that of the socket.
-func (c *Channel) tokenAfterReload(s *step, e Reload) (*rights.Token, error) {
-	if c.extra == nil || c.extra.spareToken == "" {
-		return cmp.Or(c.token(), s.who().token), nil
+func (e Reload) tokenFor(a *access, socket *identity) (*rights.Token, error) {
+	if a.unusedToken == "" {
+		return cmp.Or(a.token, socket.token), nil
 	}
 
-	result, known := e.Tokens[c.extra.spareToken]
+	result, known := e.Tokens[a.unusedToken]
 	switch {
 	case !known: // the client has just sent it
 		return nil, rights.ErrRulesChanged
 	case result.Err != nil:
-		return s.who().token, result.Err
+		return socket.token, result.Err
 	}
-	return s.who().login.Over(result.Grant), nil
+	return socket.login.Over(result.Grant), nil
 }
 
 // adoptNamespace moves the channel to ns, and drops the state that only the old rules needed. token applies only with
@@ -229,11 +230,8 @@ func (c *Channel) tokenAfterReload(s *step, e Reload) (*rights.Token, error) {
 func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights.Token, gainsToken bool) {
 	if gainsToken {
 		before := s.userOf(c)
-		if c.extra == nil {
-			c.extra = new(extra)
-		}
-		c.extra.token = token
-		c.extra.spareToken = ""
+		c.ensureExtra().token = token
+		c.extra.unusedToken = ""
 		c.extra.tokenRequested = false
 		s.identify(c, before)
 	}
@@ -250,12 +248,12 @@ func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights
 	}
 
 	presenceTurnedOff := was.Presence.Enabled() && !ns.Presence.Enabled()
-	if presenceTurnedOff && c.extra.watching && !c.options().Watches {
-		c.extra.watching = false
+	if presenceTurnedOff && c.watchesList() && !c.options().Watches {
+		c.flags &^= watching
 		c.extra.entry = nil
 		s.do(Unwatch{c, false})
 	}
-	if c.extra.watching && ns.Presence.MaxListed != was.Presence.MaxListed {
+	if c.watchesList() && ns.Presence.MaxListed != was.Presence.MaxListed {
 		s.do(Watch{c, nil, ns.Presence.MaxListed}) // the entry stays as it is
 	}
 }

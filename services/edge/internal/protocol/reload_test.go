@@ -126,7 +126,7 @@ func (s *scripted) send(topic, event, token string) {
 
 func (s *scripted) reload(rejoin bool) {
 	e := protocol.Reload{Revoked: s.revoked, Rejoin: rejoin, Tokens: map[string]protocol.Verified{}}
-	for _, token := range s.client.SpareTokens(s.env.Namespaces) {
+	for _, token := range s.client.UnusedTokens(s.env.Namespaces) {
 		g, err := verifyScripted(token)
 		e.Tokens[token] = protocol.Verified{Grant: g, Err: err}
 	}

@@ -206,8 +206,9 @@ func (r *replay) catchUp(s *step, c *Channel, page *hub.Page) CatchUp {
 	return effect
 }
 
-// handleProgress continues the replay after the gate has sent what it could.
-func (c *Channel) handleProgress(s *step, e Progressed) {
+// continueReplay continues the replay after the gate has sent what it could.
+func (e Progressed) continueReplay(s *step) {
+	c := e.Channel
 	if !c.phase.receives() || c.extra == nil {
 		return
 	}
@@ -258,8 +259,8 @@ func (r *replay) readOrWait(s *step, c *Channel, e Progressed) {
 	}
 }
 
-// watchCursor handles the deadlines of the replay and of the cursor.
-func (c *Channel) watchCursor(s *step) {
+// checkCursor handles the deadlines of the replay and of the cursor.
+func (c *Channel) checkCursor(s *step) {
 	extra := c.extra
 	if extra == nil || !c.phase.receives() {
 		return
@@ -303,7 +304,7 @@ func (e Page) apply(s *step) {
 }
 
 func (e Progressed) apply(s *step) {
-	e.Channel.handleProgress(s, e)
+	e.continueReplay(s)
 	s.advance(e.Channel)
 }
 

@@ -30,7 +30,7 @@ type Recorder interface {
 type Facts struct {
 	User, Event, Key string
 	Err              error
-	Outcome          Outcome          // of Err
+	Code             ResultCode       // of Err
 	Since, Start     channel.Position // The client has sent this cursor, and its channel begins after that one.
 	Recovered        bool             // the history had every broadcast after Since
 }
@@ -64,11 +64,11 @@ func (s *step) beginSpan(span *Span, a attempt) {
 	}
 }
 
-// endSpan ends the span of a channel, which may be nil. outcome applies only with an error.
-func (s *step) endSpan(span *Span, c *Channel, outcome Outcome, err error) {
+// endSpan ends the span of a channel, which may be nil. code applies only with an error.
+func (s *step) endSpan(span *Span, c *Channel, code ResultCode, err error) {
 	if s.Traced {
 		span.Facts.User = s.userOf(c)
-		span.Facts.Outcome = outcome
+		span.Facts.Code = code
 		span.Facts.Err = err
 		s.do(EndSpan{span})
 	}
@@ -82,11 +82,11 @@ type attempt struct {
 }
 
 // traceRefusal gives a span to a message that the edge refuses before any work. c may be nil.
-func (s *step) traceRefusal(a attempt, c *Channel, outcome Outcome, err error) {
+func (s *step) traceRefusal(a attempt, c *Channel, code ResultCode, err error) {
 	if s.Traced && a.topic != "" {
 		span := &Span{Facts: Facts{Event: a.event, Key: a.key}}
 		s.beginSpan(span, a)
-		s.endSpan(span, c, outcome, err)
+		s.endSpan(span, c, code, err)
 	}
 }
 

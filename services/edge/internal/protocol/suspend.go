@@ -21,11 +21,7 @@ func (e Suspend) apply(s *step) {
 	s.moving = s.moving || !s.closed // nearly all of these clients return, so presence keeps them for a while
 
 	s.eachChannel(func(c *Channel) {
-		for len(c.waiting()) > 0 {
-			s.dequeue(c)
-			s.do(unreplied)
-		}
-
+		s.dropQueue(c, unreplied)
 		if j := c.pendingJoin(); j != nil {
 			s.do(Banned{Channel: c, Live: j.stage == opening})
 			j.disconnect(s)

@@ -5,34 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"time"
 
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/pkg/grant"
-	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
 // eventTokenExpired requests a new token, with the payload {"grace_ms": N}.
 const eventTokenExpired = "skein:token_expired" //nolint:gosec // a name
 
-func (c *Channel) token() *rights.Token {
-	if c.extra == nil {
-		return nil
-	}
-	return c.extra.token
-}
-
-// sharedToken returns the copy of t that another channel has from the same text, or else t. A client that sends one
-// token with many joins thus needs its memory once.
-func (c *Channel) sharedToken(s *step, t *rights.Token) *rights.Token {
+// sharedToken returns the copy of t that a channel has from a text with this checksum, or else t. A client that sends
+// one token with many joins thus needs its memory once.
+func (c *Client) sharedToken(t *rights.Token, checksum uint32) *rights.Token {
 	if t == nil {
 		return nil
 	}
 
-	for _, other := range s.channels {
-		known := other.token()
-		sameChecksum := known != nil && other.extra.checksum == c.extra.checksum
+	for _, other := range c.channels {
+		known := other.access().token
+		sameChecksum := known != nil && other.extra.checksum == checksum
 		if sameChecksum && known.Equal(t) && known.Revoked().IsZero() {
 			return known
 		}
@@ -40,42 +31,12 @@ func (c *Channel) sharedToken(s *step, t *rights.Token) *rights.Token {
 	return t
 }
 
-// trustedToken returns the token that handlers and other clients can trust; nil for none. If every
-// client may join, a channel continues after its token and the grace time. All other channels end.
-func (c *Channel) trustedToken(s *step) *rights.Token {
-	t := c.token()
-	graceEnded := t.Expired(s.Now.Add(-s.Limits.Grace))
-	if graceEnded && c.rules(s).Open() {
-		return nil
-	}
-	return t
-}
-
-// watchExpiry returns the reason if the right of the channel has ended. Otherwise it requests a tick
-// for that time.
-func (c *Channel) watchExpiry(s *step) error {
-	if c.extra == nil {
-		return nil
-	}
-
-	expires, revoked := c.token().Expires(), c.token().Revoked()
-	switch {
-	case s.reachedOrWake(c.extra.expires):
-		return rights.ErrDecisionExpired
-	case !expires.IsZero() && !c.rules(s).Open() && s.reachedOrWake(expires.Add(s.Limits.Grace)):
-		return grant.ErrExpired
-	case !revoked.IsZero() && c.ns.Presence.UsesClaims() && s.reachedOrWake(revoked.Add(s.Limits.Grace)):
-		return grant.ErrExpired // The presence list must not keep showing a user whose token may be forged.
-	}
-	return nil
-}
-
-// watchRights asks for a new token when that of the channel or that of the socket expires or is revoked. It
+// checkRights asks for a new token when that of the channel or that of the socket expires or is revoked. It
 // ends a channel whose right has ended.
-func (c *Channel) watchRights(s *step) {
+func (c *Channel) checkRights(s *step) {
 	// Even a plain channel must remember that it has requested a token for the socket.
 	if c.extra == nil && c.phase.receives() && s.mustRenew() {
-		c.extra = new(extra)
+		c.ensureExtra()
 	}
 
 	handlesMessages := c.phase.receives() || c.phase == detached
@@ -83,31 +44,16 @@ func (c *Channel) watchRights(s *step) {
 		return
 	}
 
+	rules := c.rules(s)
 	if c.phase.receives() {
-		c.requestToken(s)
+		grace, due := c.extra.requestToken(s, rules)
+		if due {
+			s.send(c.Notice(eventTokenExpired, fmt.Appendf(nil, `{"grace_ms":%d}`, grace.Milliseconds())))
+		}
 	}
-	if err := c.watchExpiry(s); err != nil {
+	if err := c.extra.checkExpiry(s, rules); err != nil {
 		c.expire(s, err)
 	}
-}
-
-// requestToken sends the client one notice each time that it begins to need a new token.
-func (c *Channel) requestToken(s *step) {
-	needed := c.rules(s).UsesClaims() && s.reachedOrWake(c.extra.token.Expires())
-	grace := s.Limits.Grace
-	if s.mustRenew() {
-		needed = true
-		grace = max(s.renewBy().Sub(s.Now), 0)
-	}
-
-	if needed && !c.extra.tokenRequested {
-		s.send(c.Notice(eventTokenExpired, gracePayload(grace)))
-	}
-	c.extra.tokenRequested = needed
-}
-
-func gracePayload(d time.Duration) []byte {
-	return fmt.Appendf(nil, `{"grace_ms":%d}`, d.Milliseconds())
 }
 
 // checksum recognizes a repeated token. It need not be secure: a client that wants to keep
@@ -131,7 +77,7 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 	renewsSocket := s.restsOnToken() && r.Token != ""
 	used := rules.UsesClaims() || renewsSocket
 	if !rules.UsesClaims() {
-		c.keepSpare(s, r.Token)
+		c.keepUnusedToken(s, r.Token)
 	}
 
 	repeated := false
@@ -161,9 +107,10 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 	}
 }
 
-// renewEarly lets the first new token in the queue pass the pushes before it. These wait for a slow call, which can
-// outlast the grace time of the old token.
-func (c *Channel) renewEarly(s *step) {
+// renewEarly lets the first new token in the queue pass the pushes before it. These wait for the slow call of p, which
+// can outlast the grace time of the old token.
+func (p *Push) renewEarly(s *step) {
+	c := p.channel
 	w := c.work
 	for i, m := range w.queue {
 		if w.renewal != nil || !isPush(m) {
@@ -224,7 +171,7 @@ func (n *renewal) handleVerified(s *step, t *rights.Token, err error) {
 // token. Channels that the new one does not allow end.
 func (n *renewal) replaceEverywhere(s *step, t *rights.Token) error {
 	socket := s.who().token
-	replaced := cmp.Or(n.channel.token(), socket)
+	replaced := cmp.Or(n.channel.access().token, socket)
 	userChanged := replaced.User() != "" && replaced.User() != t.User()
 	if userChanged || s.checkToken(t) != nil {
 		return rights.ErrUserChanged
@@ -237,17 +184,14 @@ func (n *renewal) replaceEverywhere(s *step, t *rights.Token) error {
 	s.do(refreshed)
 	if socket.Equal(replaced) {
 		before := s.User()
-		if s.identity == nil {
-			s.identity = new(identity)
-		}
-		s.identity.token = t
+		s.ensureIdentity().token = t
 		s.identify(nil, before)
 	}
 
 	for _, c := range s.channels {
 		hasReplacedToken := c.extra != nil && c.phase != ended && cmp.Or(c.extra.token, socket).Equal(replaced)
 		if !hasReplacedToken {
-			c.watchRights(s) // The socket may no longer need a token.
+			c.checkRights(s) // The socket may no longer need a token.
 			continue
 		}
 
@@ -296,7 +240,7 @@ func (c *Channel) setToken(s *step, t *rights.Token) error {
 
 	c.extra.tokenRequested = false
 	s.identify(c, before)
-	c.watchRights(s)
+	c.checkRights(s)
 	return nil
 }
 
@@ -334,7 +278,7 @@ func (n *renewal) replaceInChannel(s *step, t *rights.Token, err error) {
 	default:
 		c.reportEnding(s, LeftExpired, Reason(err))
 		last := s.dialect(c.ns).Revoked(c, Reason(err))
-		last = append(last, c.version.Close(c.joinRef(), phx.Text(c.Name()), ""))
+		last = append(last, c.closeFrame(""))
 		endedNow := c.end(s, LeftExpired, last...)
 		if endedNow {
 			s.do(expired)

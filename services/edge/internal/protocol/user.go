@@ -14,40 +14,23 @@ func (h Hello) SocketUser() string { return cmp.Or(h.User, rights.NewToken(h.Gra
 // User returns the user of the socket; empty if it is unknown.
 func (c *Client) User() string { return c.userOf(nil) }
 
-// userOf returns the user of a channel, or of the socket for nil; empty if it is unknown. A user from a handler wins
-// over one from a token. Within each kind, that of the channel wins over that of the socket.
-func (c *Client) userOf(ch *Channel) string {
-	who := c.who()
-	if ch == nil || ch.extra == nil {
-		return cmp.Or(who.user, who.token.User())
-	}
-	return cmp.Or(ch.extra.user, who.user, ch.extra.token.User(), who.token.User())
+// userOf returns the user of a channel, or of the socket for nil; empty if it is unknown.
+func (c *Client) userOf(ch *Channel) string { return ch.access().userOn(c.who()) }
+
+// trusted returns the token and the user that handlers and other clients may see.
+func (c *Channel) trusted(s *step) (token *rights.Token, user string) {
+	return c.access().trusted(s.who(), c.rules(s), s.Now.Add(-s.Limits.Grace))
 }
 
-// trustedUser returns the user that handlers and other clients may see. It is empty if only a token that is no longer
-// trusted names the user; see [Channel.trustedToken]. c.extra must not be nil.
-func (c *Channel) trustedUser(s *step) string {
-	who := s.who()
-	switch named := cmp.Or(c.extra.user, who.user); {
-	case named != "":
-		return named
-	case c.token().User() != "":
-		return c.trustedToken(s).User()
-	case who.token.Expired(s.Now.Add(-s.Limits.Grace)):
-		return ""
-	}
-	return who.token.User()
-}
-
-// lostUser reports whether a push would look like that of a guest, although the channel's token names a
+// lostUser reports whether the push would look like that of a guest, although the channel's token names a
 // user or the client expects one. Pushes that need the user are then refused until a new token arrives.
-func (c *Channel) lostUser(s *step) bool {
-	if c.trustedUser(s) != "" {
+func (p *Push) lostUser(s *step) bool {
+	if _, user := p.channel.trusted(s); user != "" {
 		return false
 	}
 
 	// The empty user stands for a guest, so Check fails only if the client expects to be a particular user.
-	return c.token().User() != "" || s.who().expected.Check("") != nil
+	return p.channel.access().token.User() != "" || s.who().expected.Check("") != nil
 }
 
 // checkToken returns the reason if a token belongs to a user that the client does not expect. The user of the socket's

@@ -35,10 +35,7 @@ type pauses struct {
 // ensurePauses allocates the state on first use. It has nothing to do with who the client is, but lives in [identity]
 // because that struct holds what an idle client does not need.
 func (s *step) ensurePauses() *pauses {
-	if s.identity == nil {
-		s.identity = new(identity)
-	}
-	if s.identity.pauses == nil {
+	if s.ensureIdentity().pauses == nil {
 		s.identity.pauses = new(pauses)
 	}
 	return s.identity.pauses
@@ -64,8 +61,7 @@ func (s *step) notePause() {
 func (s *step) arrival(m phx.Message) message {
 	now := s.Now.Sub(s.Start)
 	unread := time.Duration(0)
-	if s.identity != nil && s.identity.pauses != nil {
-		p := s.identity.pauses
+	if p := s.who().pauses; p != nil {
 		followsPause := p.ended != 0 && now-p.ended <= unreadTime
 		if followsPause {
 			unread = min(now-p.began, staleBacklog)

@@ -35,9 +35,9 @@ type message struct {
 // work is what a channel waits for, and the messages that wait for the channel.
 //
 // The channel is busy while join, push or renewal is set, and a join excludes the other two. Messages leave the queue
-// in the order of their arrival, except in [Channel.renewEarly], and count in the client's pending and pendingBytes
+// in the order of their arrival, except in [Push.renewEarly], and count in the client's pending and pendingBytes
 // until then. An idle channel drops its work to save memory, unless it has to remember keyFailed or waits for its
-// client's next join.
+// client's next join. The methods take nil for no work.
 type work struct {
 	join      *join
 	push      *Push     // This push blocks the queue: it waits for a handler, or for the mesh if it has a key.
@@ -74,15 +74,15 @@ func (c *Channel) waiting() []message {
 }
 
 // joinWaits reports whether the queue has a join.
-func (c *Channel) joinWaits() bool { return slices.ContainsFunc(c.waiting(), isJoin) }
+func (w *work) joinWaits() bool { return w != nil && slices.ContainsFunc(w.queue, isJoin) }
 
-// busy reports whether a join or a push blocks the queue of the channel.
-func (c *Channel) busy() bool {
-	if c.work == nil {
-		return false
-	}
-	return c.work.join != nil || c.work.push != nil || c.work.renewal != nil
+// joinOverdue reports whether a join in the queue has waited for replaceWait.
+func (w *work) joinOverdue(now time.Time) bool {
+	return w != nil && !w.replaceBy.IsZero() && !now.Before(w.replaceBy)
 }
+
+// busy reports whether a join or a push blocks the queue.
+func (w *work) busy() bool { return w != nil && (w.join != nil || w.push != nil || w.renewal != nil) }
 
 func sizeOf(m phx.Message) int32 {
 	size := len(m.JoinRef) + len(m.Ref) + len(m.Topic) + len(m.Event) + len(m.Payload)
@@ -99,7 +99,7 @@ func isJoin(m message) bool { return eventOf(m.Message) == channel.EventJoin }
 func isPush(m message) bool { return !isJoin(m) && eventOf(m.Message) != channel.EventLeave }
 
 func (e Frame) apply(s *step) {
-	s.watchSocket() // The tick may be late.
+	s.checkSocket() // The tick may be late.
 	if s.gone() || s.broken {
 		return
 	}
@@ -112,7 +112,7 @@ func (e Frame) apply(s *step) {
 		s.receive(topic, s.arrival(e.Message))
 	}
 
-	s.pace()
+	s.limitRate()
 }
 
 func (Malformed) apply(s *step) {
@@ -140,11 +140,11 @@ func (s *step) receive(topic string, m message) {
 	var c *Channel
 	if i := slices.IndexFunc(s.channels, func(c *Channel) bool { return c.Name() == topic }); i >= 0 {
 		c = s.channels[i]
-		c.watchRights(s) // the tick may be late
+		c.checkRights(s) // the tick may be late
 	}
 
 	receivesNothing := c != nil && c.phase >= detached
-	if receivesNothing && isPush(m) && !c.joinWaits() {
+	if receivesNothing && isPush(m) && !c.work.joinWaits() {
 		s.refuseUnmatched(m, unmatchedTopic) // the client could not receive the result
 		s.advance(c)
 		return
@@ -155,7 +155,7 @@ func (s *step) receive(topic string, m message) {
 		s.advance(c)
 		return
 	}
-	if c.refusesAtOnce(m) {
+	if c != nil && c.refusesAtOnce(m) {
 		startPush(s, c, eventOf(m.Message), m)
 		return
 	}
@@ -178,7 +178,7 @@ func (s *step) receive(topic string, m message) {
 
 // addPlaceholder adds a channel that only has the queue of a topic.
 func (s *step) addPlaceholder(topic string) *Channel {
-	c := &Channel{topic: topic, version: s.version, phase: ended}
+	c := &Channel{header: header{topic: topic, version: s.version, phase: ended}}
 	s.channels = append(s.channels, c)
 	s.changeReach()
 	return c
@@ -191,7 +191,7 @@ func (s *step) enqueue(c *Channel, m message) {
 	s.pending++
 	s.pendingBytes += sizeOf(m.Message)
 
-	if c.busy() && w.join == nil && w.replaceBy.IsZero() && isJoin(m) {
+	if w.busy() && w.join == nil && w.replaceBy.IsZero() && isJoin(m) {
 		w.replaceBy = s.Now.Add(replaceWait)
 	}
 }
@@ -210,9 +210,9 @@ func (s *step) dequeue(c *Channel) message {
 // advance handles the messages that can continue, and removes a channel that has nothing left to
 // do. Every event that concerns a channel ends with it. c may be nil.
 func (s *step) advance(c *Channel) {
-	for len(c.waiting()) > 0 && !c.busy() {
+	for len(c.waiting()) > 0 && !c.work.busy() {
 		// The right may have ended while the message waited. The end of the channel can empty the queue.
-		c.watchRights(s)
+		c.checkRights(s)
 		if len(c.waiting()) == 0 {
 			break
 		}
@@ -231,7 +231,7 @@ func (s *step) advance(c *Channel) {
 		c = next
 	}
 
-	if c == nil || c.busy() {
+	if c == nil || c.work.busy() {
 		return
 	}
 
@@ -240,7 +240,7 @@ func (s *step) advance(c *Channel) {
 		c.warn(s)
 	}
 	if c.phase == detached {
-		c.end(s, c.leaveReason())
+		c.end(s, c.access().leaveReason)
 	}
 	if c.phase == ended {
 		c.leaveHandler(s)
@@ -256,7 +256,7 @@ func (s *step) advance(c *Channel) {
 // handle handles the first message for the topic of c, unless that has to wait. c may be nil. next
 // is the channel of the topic afterwards.
 func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
-	if c != nil && c.busy() {
+	if c != nil && c.work.busy() {
 		return c, false
 	}
 
@@ -293,33 +293,35 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	return c, true
 }
 
-// hasOtherRef reports whether a message names another join of the topic.
-func (c *Channel) hasOtherRef(m message) bool { return m.JoinRef != phx.Null && m.JoinRef != c.ref }
-
 // relaying reports whether a joined channel has relayed pushes in flight. A leave or a new join then waits, so that
 // their replies are sent first. c may be nil.
 func (c *Channel) relaying() bool { return c != nil && c.phase.receives() && c.relays > 0 }
 
 // refuseUnmatched sends the error "unmatched topic", for a push without a channel or a join without a namespace.
-func (s *step) refuseUnmatched(m message, outcome Outcome) {
-	if s.Traced && outcome == unmatchedTopic { // a join has its own span
+func (s *step) refuseUnmatched(m message, code ResultCode) {
+	if s.Traced && code == unmatchedTopic { // a join has its own span
 		a := attempt{name: PushSpan, topic: termText(m.Topic), event: termText(m.Event), wait: s.waitOf(m)}
-		s.traceRefusal(a, nil, outcome, errUnmatched)
+		s.traceRefusal(a, nil, code, errUnmatched)
 	}
 
-	s.do(outcome)
+	s.do(code)
 	s.sendResult(s.version.Refusal(phx.Null, m.Ref, m.Topic, errUnmatched.Error()), errUnmatched)
+}
+
+// dropQueue removes the messages that wait for a channel, without a reply.
+func (s *step) dropQueue(c *Channel, code ResultCode) {
+	for len(c.waiting()) > 0 {
+		s.dequeue(c)
+		s.do(code)
+	}
 }
 
 // dropBacklog forgets the messages of a closed socket.
 func (s *step) dropBacklog(why error) {
 	n := 0
 	for _, c := range s.channels {
-		for len(c.waiting()) > 0 {
-			s.dequeue(c)
-			s.do(dropped)
-			n++
-		}
+		n += len(c.waiting())
+		s.dropQueue(c, dropped)
 	}
 
 	if n > 0 {

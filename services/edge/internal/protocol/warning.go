@@ -42,7 +42,7 @@ func (e Missed) apply(s *step) {
 }
 
 // noteGap makes a warning due, unless the client is about to join again anyway. [step.advance] sends it as soon as the
-// channel has no push, and [Channel.watchWarning] at the deadline. A further gap does not postpone that.
+// channel has no push, and [Channel.checkWarning] at the deadline. A further gap does not postpone that.
 func (c *Channel) noteGap(s *step) {
 	if c.phase == joined && !c.owesWarning() {
 		c.ensureWork().warnBy = s.wakeAfter(c.ns.Timeout)
@@ -67,13 +67,13 @@ func (c *Channel) warn(s *step) {
 	if s.version == phx.Stream {
 		reason = rights.ReasonGap
 	}
-	s.send(c.version.Error(c.joinRef(), phx.Text(c.Name()), reason))
+	s.send(c.errorFrame(reason))
 	c.phase = warned
 	c.work.rejoinBy = s.wakeAfter(warningTime)
 }
 
-// watchWarning sends a warning that has waited long enough, and ends a channel whose client has not joined again.
-func (c *Channel) watchWarning(s *step) {
+// checkWarning sends a warning that has waited long enough, and ends a channel whose client has not joined again.
+func (c *Channel) checkWarning(s *step) {
 	if c.owesWarning() && s.reachedOrWake(c.work.warnBy) {
 		c.warn(s)
 	}
@@ -83,7 +83,7 @@ func (c *Channel) watchWarning(s *step) {
 
 	// The join can wait behind pushes or in a paused socket. After a late tick, the edge has yet to read the socket.
 	tickIsLate := s.Now.Sub(c.work.rejoinBy) > recheckTime
-	if c.joinWaits() || s.paused() || tickIsLate {
+	if c.work.joinWaits() || s.paused() || tickIsLate {
 		c.work.rejoinBy = s.wakeAfter(recheckTime)
 		return
 	}
@@ -96,13 +96,12 @@ func (j *join) keepTracked(s *step) {
 	c := j.channel
 	old := j.listed
 	tracksItself := j.followsWarning && j.entry == nil && c.options().Key != ""
-	if !tracksItself || old.extra == nil || old.extra.entry == nil {
+	if !tracksItself || old.extra == nil || !old.extra.listed() {
 		return
 	}
 
-	sameRights := s.userOf(old) == s.userOf(c) && c.rules(s).MayPush(c.token()) == nil
-	tracked := old.extra.entry.ByClient && old.extra.entry.Meta != nil
-	if !tracked || !sameRights {
+	sameRights := s.userOf(old) == s.userOf(c) && c.rules(s).MayPush(c.access().token) == nil
+	if !old.extra.entry.ByClient || !sameRights {
 		return
 	}
 
@@ -131,12 +130,12 @@ func (j *join) mayStandIn(s *step, r rejection) bool {
 		errors.Is(r.err, channel.ErrOverloaded) ||
 		errors.Is(r.err, channel.ErrTimeout)
 	subscribed := j.stage != takingOver && j.stage != subscribing && !j.pushOnly && !j.Resume.resumes()
-	if !temporary || !subscribed || r.outcome == JoinUnauthorized {
+	if !temporary || !subscribed || r.code == JoinUnauthorized {
 		return false
 	}
 
 	// The old decision must still hold, and the join's token must do as a renewal of the old one.
-	tokenFits := old.token().Equal(c.token()) || c.rules(s).MayStay(old.token(), c.token()) == nil
+	tokenFits := old.access().token.Equal(c.access().token) || c.rules(s).MayStay(old.access().token, c.access().token) == nil
 	return tokenFits && j.sameRules
 }
 
@@ -150,20 +149,25 @@ func (j *join) standIn(s *step) bool {
 	}
 
 	if old.extra != nil {
-		if c.extra == nil { // it may have to finish the replay of the old channel
-			c.extra = new(extra)
-		}
+		c.ensureExtra() // it may have to finish the replay of the old channel
 		c.extra.user = old.extra.user
 		c.extra.expires = old.extra.expires
 	}
-	if c.watchExpiry(s) != nil {
+	if c.access().checkExpiry(s, c.rules(s)) != nil {
 		return false
 	}
 
-	c.leaveFailedJoin(s)
+	if c.extra != nil {
+		c.extra.replay = nil
+	}
+	if c.access().owesLeave { // the handler has accepted this join, and the next one calls it again
+		c.extra.owesLeave = false
+		s.do(Leave{c, c.ns, c.caller(s), LeftLost})
+	}
+
 	listed := j.listed
 	j.listed = nil // so that finish leaves the presence list alone
-	j.finish(s, j.rejection.outcome, j.rejection.err)
+	j.finish(s, j.rejection.code, j.rejection.err)
 
 	c.phase = standingIn
 	w := c.ensureWork()
@@ -173,21 +177,8 @@ func (j *join) standIn(s *step) bool {
 
 	// Until it has a list for its latest join, phoenix.js only collects the diffs, even across a reconnect.
 	if listed.watchesList() {
-		c.extra.watching = true
+		c.flags |= watching
 		s.do(Watch{c, nil, c.ns.Presence.MaxListed})
 	}
 	return true
-}
-
-// leaveFailedJoin reports the end of a join that its handler has accepted, because the next join calls it again.
-func (c *Channel) leaveFailedJoin(s *step) {
-	if c.extra == nil {
-		return
-	}
-
-	c.extra.replay = nil
-	if c.extra.owesLeave {
-		c.extra.owesLeave = false
-		s.do(Leave{c, c.ns, c.caller(s), LeftLost})
-	}
 }

@@ -11,7 +11,7 @@ import (
 // execute runs on the goroutine with the turn, without a lock. Results return as events.
 func (s *Session) execute(effect protocol.Effect) {
 	switch e := effect.(type) {
-	case protocol.Outcome:
+	case protocol.ResultCode:
 		s.shared.counts.add(e)
 	case protocol.PushWorked:
 		s.pushWorked(e.Channel.Topic())

@@ -63,13 +63,13 @@ type Change struct {
 func (s *Session) Reload(change Change) (outdated bool) {
 	// A channel may have sent a token that its earlier rule did not need, and that nobody has verified.
 	s.mu.Lock()
-	spare := s.client.SpareTokens(s.shared.CurrentNamespaces())
+	unused := s.client.UnusedTokens(s.shared.CurrentNamespaces())
 	s.mu.Unlock()
 
 	e := protocol.Reload{Revoked: s.shared.revoked, Occupy: change.Events, Rejoin: change.Rejoin}
-	if len(spare) > 0 && s.shared.Tokens != nil {
+	if len(unused) > 0 && s.shared.Tokens != nil {
 		e.Tokens = map[string]protocol.Verified{}
-		for _, token := range spare {
+		for _, token := range unused {
 			e.Tokens[token] = s.shared.awaitCheck(token)
 		}
 	}

@@ -141,7 +141,7 @@ func NewShared(deps Deps, limits protocol.Limits) (*Shared, error) {
 // RejectedJoins yields the number of rejected joins since the start for each reason, as in
 // the metric skein.edge.protocol.
 func (s *Shared) RejectedJoins(yield func(reason string, count uint64) bool) {
-	for _, o := range [...]protocol.Outcome{
+	for _, o := range [...]protocol.ResultCode{
 		protocol.JoinFailed, protocol.JoinRefused, protocol.JoinUnauthorized, protocol.JoinUnmatched,
 		protocol.TooManyChannels,
 	} {
@@ -151,9 +151,9 @@ func (s *Shared) RejectedJoins(yield func(reason string, count uint64) bool) {
 	}
 }
 
-type counts [protocol.Outcomes]atomic.Uint64
+type counts [protocol.ResultCodes]atomic.Uint64
 
-func (c *counts) add(o protocol.Outcome) { c[o].Add(1) }
+func (c *counts) add(o protocol.ResultCode) { c[o].Add(1) }
 
 // observe reports the counters when they are collected.
 func (s *Shared) observe() error {
@@ -167,7 +167,7 @@ func (s *Shared) observe() error {
 		at = []string{"mount", s.Mount}
 	}
 	return all.Observe(func(o metric.Observer) {
-		for i := range protocol.Outcomes {
+		for i := range protocol.ResultCodes {
 			metrics.Int(o, messages, s.counts[i].Load(), append(at, "reason", i.String())...)
 		}
 		metrics.Int(o, resumes, s.recovered.Load(), append(at, "result", "recovered")...)

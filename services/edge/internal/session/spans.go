@@ -54,7 +54,7 @@ func (s *Session) publish(e protocol.Publish) {
 	}
 
 	b.Trace = own.context
-	r := s.report(b.Topic, protocol.Facts{User: e.User, Key: e.Key, Outcome: protocol.PushFailed})
+	r := s.report(b.Topic, protocol.Facts{User: e.User, Key: e.Key, Code: protocol.PushFailed})
 	r.Message = new(b)
 	s.shared.Mesh.Publish(b, func(err error) {
 		r.Err = err
@@ -95,7 +95,7 @@ func (s *Session) read(e protocol.Read) {
 		return
 	}
 	s.shared.Histories.ReadForClient(own.context, c.Topic(), after, e.Latest, func(p *hub.Page, err error) {
-		end(s.report(c.Topic(), protocol.Facts{Since: after, Err: err, Outcome: protocol.JoinFailed}))
+		end(s.report(c.Topic(), protocol.Facts{Since: after, Err: err, Code: protocol.JoinFailed}))
 		done(p, err)
 	})
 }

@@ -27,8 +27,8 @@ type Disconnects struct {
 	peers  publish.Peers
 }
 
-// Learn adopts the sequence numbers that a peer or an edge knows. An edge that has served another site knows those of that
-// site too, whose disconnects were never meant for the edges here.
+// Learn adopts the sequence numbers that a peer or an edge knows. An edge that has served another site knows those of
+// that site too, whose disconnects were never meant for the edges here.
 func (d *Disconnects) Learn(latest []*meshv1.Tally) {
 	for _, t := range latest {
 		if t.GetSite() == d.site {
