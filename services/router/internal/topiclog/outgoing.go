@@ -7,6 +7,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
 // window is the size of the logs that one peer may not have confirmed, in bytes. Publishes
@@ -56,8 +57,10 @@ type movingGroup struct {
 type movingLog struct {
 	*keptLog
 
-	disowned time.Time // when another router became the owner
-	sentTo   string    // the receiver while the log is in flight, and otherwise ""
+	disowned   time.Time // when another router became the owner
+	firstOwner string    // that router
+	rerouted   bool      // a later view has chosen yet another owner
+	sentTo     string    // the receiver while the log is in flight, and otherwise ""
 
 	// couldRespond is set if the receiver's own stream to this router was up when the log was sent. Otherwise its
 	// response may be lost.
@@ -220,8 +223,7 @@ func (o *outgoing) send(l *movingLog, owner string) {
 	}
 
 	switch {
-	case o.config.Sites != nil && !o.config.Sites.Complete(l.topic):
-		// The log may lack a message of another site.
+	case o.mayLackOtherSites(l):
 		o.drop(l)
 	case owner == o.config.Owners.Self:
 		o.remove(l)
@@ -236,6 +238,17 @@ func (o *outgoing) send(l *movingLog, owner string) {
 			o.config.Peers.Send(owner, &meshv1.PeerRequest{Histories: []*meshv1.HistoryPart{part}})
 		}
 	}
+}
+
+// mayLackOtherSites reports whether a log may lack a message of another site that its receiver would not notice.
+func (o *outgoing) mayLackOtherSites(l *movingLog) bool {
+	if o.config.Sites == nil {
+		return false
+	}
+
+	// This router passes such messages on only for a while. After that, only the owner knows whether it has missed one.
+	passesOn := o.config.Now().Sub(l.disowned) < ownership.Lately
+	return !o.config.Sites.Complete(l.topic) || l.rerouted && !passesOn
 }
 
 // handle processes a peer's responses to logs, and its queries.

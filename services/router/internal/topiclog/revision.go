@@ -45,7 +45,7 @@ func (m *memory) revise(k *keptLog) (kept bool) {
 			m.empty(k)
 		case r.view.Owner(k.topic) != m.config.Owners.Self:
 			m.remove(k)
-			m.out.add(&movingLog{keptLog: k, disowned: r.adopted})
+			m.out.add(&movingLog{keptLog: k, disowned: r.adopted, firstOwner: r.view.Owner(k.topic)})
 			return false
 		}
 	}
@@ -88,6 +88,8 @@ func (o *outgoing) revise(l *movingLog) (kept bool) {
 			return false
 		case r.breaks:
 			o.empty(l)
+		case r.view != nil && r.view.Owner(l.topic) != l.firstOwner:
+			l.rerouted = true
 		}
 	}
 	return true

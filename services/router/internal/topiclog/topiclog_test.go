@@ -157,6 +157,43 @@ func TestGapOfTheNewOwnerEndsTheLogsOfThatHandOver(t *testing.T) {
 	equal(t, "a later hand-over", owner.after("t", at), "")
 }
 
+// Only the router that owned the topics in between knows of its gap, and the first one forwards nothing by then.
+func TestSecondViewDoesNotHideAGapDuringALongHandOver(t *testing.T) {
+	for name, c := range map[string]struct {
+		last int
+		want string
+	}{
+		"to a third router":      {2, "lost"},
+		"back":                   {0, "lost"},
+		"the same without a gap": {1, "b"},
+	} {
+		bridged := Config{Limits: all, Sites: quietSites{}}
+		f := newFleet(bridged, bridged, bridged)
+		cursors := crowd(f)
+		f.rate = 2
+		between := f.moveTo(1)
+		f.run(6 * time.Second)
+
+		unsent := f.routers[0].Transfer.out.to["1"].unsent
+		topic := unsent[len(unsent)-1].topic
+		if c.last != 1 {
+			between.Interrupt(ring.Group(topic))
+		}
+		f.run(6 * time.Second)
+		equal(t, name+": the log has not left", f.routers[0].Transfer.out.get(topic) != nil, true)
+
+		owner := f.moveTo(c.last)
+		f.run(30 * time.Second)
+		equal(t, name, owner.after(topic, cursors[topic]), c.want)
+	}
+}
+
+// quietSites implements [Sites] for a router that has had neither a gap nor a message in the last seconds.
+type quietSites struct{ Sites }
+
+func (quietSites) Complete(string) bool                   { return true }
+func (quietSites) Adopt(string) ([]*meshv1.Publish, bool) { return nil, true }
+
 func TestInterruptionBeginsLogsOnlyForSubscribers(t *testing.T) {
 	f := newFleet(Config{Limits: all})
 	r := f.routers[0]
