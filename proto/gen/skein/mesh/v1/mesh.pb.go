@@ -1420,6 +1420,8 @@ type HistoryNote_Wanted struct {
 
 type HistoryNote_Absent struct {
 	// Absent is the round of such a request. The sender has its view, and no such history.
+	// In a note without a topic, it is the round of the receiver's query for all histories, and
+	// reports that the sender is still handing histories over.
 	Absent uint64 `protobuf:"varint,3,opt,name=absent,proto3,oneof"`
 }
 
