@@ -32,6 +32,7 @@ import (
 type fleet struct {
 	t        *testing.T
 	registry *cluster.Registry
+	unlisted atomic.Bool // no router has reported the instances yet
 
 	mu           sync.Mutex
 	instances    map[string]*instance // by address
@@ -65,6 +66,10 @@ func (f *fleet) dial(address string) (*grpc.ClientConn, error) {
 
 // members returns the instances, as routers report them.
 func (f *fleet) members() (all []cluster.Member) {
+	if f.unlisted.Load() {
+		return nil
+	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, i := range f.instances {

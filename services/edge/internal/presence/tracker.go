@@ -205,6 +205,12 @@ func (t *Tracker) Run(ctx context.Context) error {
 		case <-due.C:
 		}
 
+		// Without an instance, a new channel gets the list of this edge at once. That must not happen because the
+		// instances have become known since the last check, as they do when the edge becomes ready.
+		if len(t.links) == 0 {
+			t.reconcile(runCtx)
+		}
+
 		next := t.show()
 		if !next.IsZero() {
 			due.Reset(time.Until(next))

@@ -40,6 +40,28 @@ func TestTwoEdgesSeeEachOther(t *testing.T) {
 	})
 }
 
+// An edge is ready with the first view of a router, which also names the presence instances.
+func TestFirstClientOfANewEdgeSeesTheOtherEdges(t *testing.T) {
+	inBubble(t, func(f *fleet) {
+		p := f.presence("p")
+		a := f.edge("a")
+		a.join("room", "ann")
+		wait(5 * time.Second)
+
+		f.unlisted.Store(true)
+		b := f.edge("b")
+		wait(time.Millisecond)
+		f.unlisted.Store(false)
+		bob := b.join("room", "bob")
+		wait(time.Second)
+		bob.gets(`diff `+joined("bob"), `state `+list("ann", "bob"))
+
+		a.stop()
+		b.stop()
+		p.stop()
+	})
+}
+
 func TestAPausedEdgeShowsTheChangesAfterwards(t *testing.T) {
 	inBubble(t, func(f *fleet) {
 		f.presence("p")
