@@ -73,6 +73,11 @@ func (p *Pool) record(c *conn, r result, abandoned bool, now time.Time) {
 		if c.stated > 0 {
 			p.share(now)
 		}
+
+		// When Gunicorn stops, it ends the connection of its last response, and leaves the others open but unserved.
+		if c.streams == nil && !r.reusable && p.shares {
+			p.retireReady()
+		}
 		return
 	}
 

@@ -255,6 +255,22 @@ func TestLostRequestEndsTheIdleConnections(t *testing.T) {
 	})
 }
 
+func TestAnnouncedCloseEndsTheIdleConnections(t *testing.T) {
+	inWorld(t, "http https", func(w *world) {
+		server := w.used()
+		result := w.post()
+		receive(server)
+		idle := w.used()
+
+		io.WriteString(server, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
+		expect(w.t, <-result, okResult)
+		expect(w.t, untilClosed(idle), 0)
+
+		next := w.used()
+		w.answer(next, w.post())
+	})
+}
+
 func TestRestartDoesNotEndReuse(t *testing.T) {
 	inWorld(t, "http https", func(w *world) {
 		old, _ := w.answerSilently()
