@@ -23,6 +23,7 @@ type flight struct {
 	call
 	ending
 
+	repeats bool // see [schedule.Call.Repeats]
 	backend *backend
 	ticket  schedule.Call
 	counts  *counts

@@ -74,6 +74,7 @@ func callBackend[Req, Resp any](
 
 	f.backend = b
 	f.ticket = c.newTicket()
+	f.ticket.Repeats = f.repeats
 	if c.kind.Outlives { // the edge may give up on a leave or stop, but the backend still needs it
 		ctx = context.WithoutCancel(ctx)
 	}

@@ -85,7 +85,7 @@ func (c call) keep(ctx context.Context, p *pushCall, result pushResult, how endi
 		k.bytes += proto.Size(result.resp) + proto.Size(result.caller)
 	}
 	if p.unanswered {
-		ps.expectRetry(p, rest+retryTime)
+		ps.expectRetry(p, max(rest, callstream.RetryAfter(result.err))+retryTime)
 	}
 	return ps.add(p, k)
 }

@@ -87,7 +87,7 @@ func (c call) pushInOrder(ctx context.Context, req *handlerv1.PushRequest, from 
 	}
 
 	from.once = p.once
-	result, how := c.pushOnce(ctx, req, from)
+	result, how := c.pushOnce(ctx, req, from, p.unanswered)
 	p.once.linkToPublisher(trace.SpanFromContext(ctx))
 	c.endPush(ctx, p, result, how)
 	return result

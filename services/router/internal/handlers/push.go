@@ -47,8 +47,8 @@ func (c call) push(
 }
 
 // pushOnce calls the handler, and publishes the broadcasts of its response.
-func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from origin) (pushResult, ending) {
-	f := &flight{call: c}
+func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from origin, repeats bool) (pushResult, ending) {
+	f := &flight{call: c, repeats: repeats}
 	result := pushResult{caller: req.GetCaller()}
 	result.resp, result.err = f.callPush(context.WithoutCancel(ctx), req)
 	if f.late && result.err != nil {

@@ -172,6 +172,24 @@ func TestLostCallsDoNotBlockOtherMessages(t *testing.T) {
 	})
 }
 
+// The app finishes closed requests, so retries that were closed again would keep its queue above 58 s forever.
+func TestRetriesOfClosedMessagesDoNotPileUp(t *testing.T) {
+	const places, messages = 8, 24
+	overBoth(t, places, takes(29*second), func(t *testing.T, a *slowApp) {
+		var senders sync.WaitGroup
+		for i := range messages {
+			senders.Go(func() {
+				message := fmt.Sprint("slow ", i)
+				d := a.send(as(message, i), message, 10*time.Minute)
+				if runs, _ := a.load(message); d.err != nil || runs > 2 {
+					t.Errorf("%s ran %d times, want a success with at most two: %v", message, runs, d.err)
+				}
+			})
+		}
+		senders.Wait()
+	})
+}
+
 func TestAStopAwaitsNoLateResponse(t *testing.T) {
 	overBoth(t, 8, takes(time.Minute), func(t *testing.T, a *slowApp) {
 		a.send(as("ann", 1), "slow", 10*second)

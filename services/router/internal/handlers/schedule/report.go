@@ -34,7 +34,7 @@ func (s *Scheduler) State(now time.Time) State {
 		Late:     s.late,
 		Rate:     s.rate(),
 		Latency:  s.mean,
-		Bytes:    s.queue.Bytes(),
+		Bytes:    s.waitingBytes(),
 		Deferred: s.refusals.updateDeferred(now),
 		Refused:  s.refusals.count,
 		Busiest:  s.callers.Busiest(now),

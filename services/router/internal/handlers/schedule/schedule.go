@@ -24,6 +24,7 @@ type Call struct {
 	Caller  turns.Caller
 	Bytes   int
 	Retried bool      // it is a push that its client sends again after a timeout
+	Repeats bool      // it is such a retry, and the earlier call has ended without a response
 	Latest  time.Time // when it is refused if it still waits
 	Owner   any       // the caller's own data, which the scheduler never reads
 
@@ -31,6 +32,7 @@ type Call struct {
 	sent  time.Time
 	load  int  // the open requests when it was sent, including itself
 	late  bool // it has stayed open after its timeout
+	slow  bool // it counts in [Scheduler.slow]
 }
 
 // Outcome is the way in which a call that was sent has ended.
@@ -52,14 +54,19 @@ type Decision struct {
 
 // Scheduler schedules the calls of one router to one handler. A call waits until a place is free, and has that place
 // until [Scheduler.Done], even if it is late. A Scheduler is not safe for concurrent use.
+//
+// Many backends finish a request that is closed. If its retries were closed too, their work would pile up until no call
+// ends in time. So a call that [Call.Repeats] enters the queue only while it could stay open after its timeout.
 type Scheduler struct {
 	limits    Limits
 	queue     turns.Queue[*Call]
-	decisions []Decision // those that Decide has yet to return
+	held      turns.Queue[*Call] // the calls that repeat, before they enter queue
+	decisions []Decision         // those that Decide has yet to return
 
 	open, openBytes int
 	late            int                  // of the open calls
 	lateOf          map[turns.Caller]int // their users; it has no zero counts
+	slow            int                  // retried pushes that are late, or that repeat and have left held
 
 	// No call is sent or refused because of these.
 	mean     time.Duration // of the latest calls that were answered in time; 0 before the first
@@ -83,7 +90,7 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 		s.refuse(now, c)
 		return false
 	}
-	if s.queue.Len() == 0 && s.hasPlace() {
+	if s.queue.Len() == 0 && s.hasPlace() && !c.Repeats {
 		s.begin(now, c)
 		return true
 	}
@@ -91,12 +98,25 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 	c.entry = &turns.Entry[*Call]{
 		Value: c, Class: c.Class, Caller: c.Caller, Bytes: c.Bytes, Arrived: now, Latest: c.Latest,
 	}
-	s.queue.Add(c.entry)
-	for s.queue.Len() > 1 && s.queue.Bytes() > s.limits.Bytes {
-		s.refuse(now, s.queue.Shed().Value)
+	s.queueOf(c).Add(c.entry)
+	for s.queue.Len()+s.held.Len() > 1 && s.waitingBytes() > s.limits.Bytes {
+		larger := &s.queue
+		if s.held.Bytes() > s.queue.Bytes() {
+			larger = &s.held
+		}
+		s.refuse(now, larger.Shed().Value)
 	}
 	return false
 }
+
+func (s *Scheduler) queueOf(c *Call) *turns.Queue[*Call] {
+	if c.Repeats && !c.slow {
+		return &s.held
+	}
+	return &s.queue
+}
+
+func (s *Scheduler) waitingBytes() int { return s.queue.Bytes() + s.held.Bytes() }
 
 // smallCall is the size up to which a call always fits, so that a few large ones that hang do not block the handler.
 const smallCall = 32 << 10
@@ -105,14 +125,15 @@ func (s *Scheduler) fitsInMemory(c *Call) bool {
 	if s.open == 0 || c.Bytes <= smallCall {
 		return true
 	}
-	return s.openBytes+s.queue.Bytes()+c.Bytes <= 2*s.limits.Bytes
+	return s.openBytes+s.waitingBytes()+c.Bytes <= 2*s.limits.Bytes
 }
 
 // Withdraw removes a call that waits. It returns false if the call has a decision already.
 func (s *Scheduler) Withdraw(c *Call) bool {
 	queued := c.entry != nil && c.entry.Queued()
 	if queued {
-		s.queue.Remove(c.entry)
+		s.queueOf(c).Remove(c.entry)
+		s.setSlow(c, false)
 	}
 	return queued
 }
@@ -121,7 +142,7 @@ func (s *Scheduler) Withdraw(c *Call) bool {
 // pushes leave places to others. That costs a push little if its client retries it, whereas a plain push loses its
 // broadcasts, and is therefore closed only if its own user has too many.
 func (s *Scheduler) Outlast(c *Call) bool {
-	half := max(s.limits.Calls/2, 1)
+	half := s.half()
 	if s.lateOf[c.Caller] >= half || c.Retried && s.late >= half {
 		return false
 	}
@@ -129,7 +150,20 @@ func (s *Scheduler) Outlast(c *Call) bool {
 	c.late = true
 	s.late++
 	s.lateOf[c.Caller]++
+	s.setSlow(c, c.Retried)
 	return true
+}
+
+func (s *Scheduler) half() int { return max(s.limits.Calls/2, 1) }
+
+func (s *Scheduler) setSlow(c *Call, slow bool) {
+	if c.slow {
+		s.slow--
+	}
+	if slow {
+		s.slow++
+	}
+	c.slow = slow
 }
 
 // meanOf is the number of calls that the mean duration mostly consists of.
@@ -139,6 +173,7 @@ const meanOf = 16
 func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter time.Duration) {
 	s.open--
 	s.openBytes -= c.Bytes
+	s.setSlow(c, false)
 	if c.late {
 		s.endLate(c)
 		return 0
@@ -168,19 +203,31 @@ func (s *Scheduler) endLate(c *Call) {
 // Decide returns the decisions since its last call, which are valid until the next call of a method. Call it after each
 // event, and at wake unless that is zero.
 func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
+	for s.held.Len() > 0 && s.slow < s.half() {
+		e := s.held.Next()
+		e.Arrived = now // edges pace their moves by the waits in queue
+		s.setSlow(e.Value, true)
+		s.queue.Add(e)
+	}
 	for s.queue.Len() > 0 && s.hasPlace() {
 		e := s.queue.Next()
 		s.history.waited(now, e.Value, now.Sub(e.Arrived))
 		s.begin(now, e.Value)
 		s.decisions = append(s.decisions, Decision{Call: e.Value})
 	}
-	for e := s.queue.Expired(now); e != nil; e = s.queue.Expired(now) {
-		s.refuse(now, e.Value)
+
+	for _, q := range []*turns.Queue[*Call]{&s.queue, &s.held} {
+		for e := q.Expired(now); e != nil; e = q.Expired(now) {
+			s.refuse(now, e.Value)
+		}
+		if q.Len() > 0 && (wake.IsZero() || q.Expiry().Before(wake)) {
+			wake = q.Expiry()
+		}
 	}
 
 	decisions := s.decisions
 	s.decisions = s.decisions[:0]
-	return decisions, s.queue.Expiry()
+	return decisions, wake
 }
 
 func (s *Scheduler) hasPlace() bool { return s.open < s.limits.Calls }
@@ -193,6 +240,7 @@ func (s *Scheduler) begin(now time.Time, c *Call) {
 }
 
 func (s *Scheduler) refuse(now time.Time, c *Call) {
+	s.setSlow(c, false)
 	s.refusals.count++
 	if c.Class != turns.Background {
 		s.refusals.latest = now

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -51,6 +52,48 @@ func TestWhichPushesStayOpen(t *testing.T) {
 				s.Done(now, push, Answered)
 			}
 		}
+	}
+}
+
+func TestRetriesWaitForHalfOfThePlaces(t *testing.T) {
+	s, now := New(Limits{Calls: 4, Bytes: 1 << 20}, 1), time.Now()
+	latest := now.Add(4 * time.Second)
+	expect := func(when string, want ...*Call) {
+		t.Helper()
+		decisions, _ := s.Decide(now)
+		if !slices.EqualFunc(decisions, want, func(d Decision, c *Call) bool { return d == Decision{Call: c} }) {
+			t.Fatalf("%s: got %v, want that %v are sent", when, decisions, want)
+		}
+	}
+
+	late := &Call{Caller: user(0), Retried: true}
+	s.Submit(now, late)
+	s.Outlast(late)
+	var retries []*Call
+	for i := range 5 {
+		retries = append(retries, &Call{Caller: user(1 + i), Retried: true, Repeats: true, Latest: latest})
+		s.Submit(now, retries[i])
+	}
+	expect("beside a late call", retries[0])
+
+	if sent := s.Submit(now, &Call{Caller: user(9), Retried: true}); !sent {
+		t.Error("a new message waits behind the retries")
+	}
+	if oldest := s.State(now.Add(3 * time.Second)).Oldest; oldest != 0 {
+		t.Errorf("got a wait of %s, which would stop planned moves although a place is free", oldest)
+	}
+
+	s.Withdraw(retries[1])
+	s.Done(now, late, Answered)
+	expect("after the late call", retries[2])
+	s.Done(now, retries[0], Failed)
+	expect("after a retry", retries[3])
+
+	if _, wake := s.Decide(now); !wake.Equal(latest) {
+		t.Errorf("the scheduler wakes at %s, want %s", wake, latest)
+	}
+	if refused, _ := s.Decide(latest); len(refused) != 1 || refused[0].RetryAfter == 0 {
+		t.Errorf("got %v, want a refusal of the last retry", refused)
 	}
 }
 
