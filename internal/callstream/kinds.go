@@ -67,23 +67,15 @@ var (
 	}
 )
 
-// KindOf returns the kind with a method of gRPC, or nil.
-func KindOf(method string) *Kind {
-	for _, k := range Kinds {
-		if k.Method == method {
-			return k
-		}
-	}
-	return nil
-}
-
 // streamed returns the kind with a method of gRPC, or nil if the stream does not carry it.
 func streamed(method string) *Kind {
 	if method == History.Method {
 		return History
 	}
-	if k := KindOf(method); k != nil && k.request != nil {
-		return k
+	for _, k := range Kinds {
+		if k.Method == method && k.request != nil {
+			return k
+		}
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func (o *outgoing) send() {
 // reply is left, and the caller does that itself. Other results get a goroutine: a join or a large response would
 // delay the results behind it, and a failure can arise under a lock, or within [Client.Start].
 func (o *outgoing) receive(r *meshv1.HandlerResult) {
-	littleWork := o.NonBlocking && o.kind == Push && r.GetFailure() == nil && len(r.GetResponse()) <= largeItem
+	littleWork := o.kind == Push && r.GetFailure() == nil && len(r.GetResponse()) <= largeItem
 	ownGoroutine := o.kind == History && o.stream.pipe != nil && r.GetFailure() == nil // that of the router's call
 	if littleWork || ownGoroutine {
 		o.finish(r)
@@ -149,9 +149,11 @@ func (o *outgoing) read(r *meshv1.HandlerResult) (sent bool, _ error) {
 		return !f.GetUnsent(), WithRetry(status.New(code, f.GetMessage()), retryAfter)
 	}
 
-	if err := o.courier.decode(r.GetResponse(), o.Response); err != nil {
+	response, err := o.courier.decode(r.GetResponse(), o.Response)
+	if err != nil {
 		return true, status.Errorf(codes.Internal, "decode the response of the router: %v", err)
 	}
+	o.Response = response
 	o.Receipt = Receipt{Owners: r.GetOwners(), Delivery: r.GetDelivery(), Failed: PublishFailure(r.GetPublishError())}
 	return true, nil
 }

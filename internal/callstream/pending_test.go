@@ -132,6 +132,5 @@ func (w *world) followOne(name string, c course) outcome {
 		call = pushOf(name + strings.Repeat(" ", largeItem))
 	}
 	call.Key = name
-	call.NonBlocking = true
 	return w.do(ctx, call)
 }

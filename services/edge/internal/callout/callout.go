@@ -69,7 +69,8 @@ type Routers interface {
 	Owner(topic string) string
 }
 
-// Deps are the dependencies of a callout.
+// Deps are the dependencies of a callout. The caller of a method calls Routers and Dial, and the receiver of a stream
+// calls FlushUntil and the callbacks of pushes, so none of them may block. That saves two goroutines for each push.
 type Deps struct {
 	Routers Routers
 	Dial    func(address string) (*grpc.ClientConn, error) // connects to a router; must not block
@@ -89,9 +90,6 @@ type Deps struct {
 	// HasNamespace reports whether a pattern is that of a current namespace. The metrics of others are forgotten,
 	// unless it is nil.
 	HasNamespace func(topics string) bool
-	// NonBlocking promises that neither FlushUntil nor the callbacks of pushes block. The receiver of a stream then
-	// calls them itself, and the caller of a method calls Routers and Dial. That saves two goroutines for each push.
-	NonBlocking bool
 }
 
 // Callout calls handlers. All methods may be called concurrently. Run must be called only
@@ -107,7 +105,6 @@ type Callout struct {
 	limits     *steps.Recent
 	draining   func() bool // may be nil
 	lapses     func() (count uint64, known bool)
-	inline     bool            // see [Deps.NonBlocking]
 	unfinished sync.WaitGroup  // jobs that have started, and connections that are closing
 	runCtx     context.Context // for calls without a context of their caller
 	end        context.CancelFunc
@@ -134,7 +131,6 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 
 	c := &Callout{cfg: live.Fixed(cfg), flush: deps.FlushUntil, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
 	c.limits, c.draining = deps.Limits, deps.Draining
-	c.inline = deps.NonBlocking
 	c.lapses = deps.Lapses
 	if c.lapses == nil {
 		c.lapses = func() (uint64, bool) { return 0, true }
@@ -266,8 +262,7 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 	ns *namespace.Namespace, who protocol.Caller, event, ref string, p protocol.Payload, done func(protocol.PushResponse, error),
 ) {
 	req := &handlerv1.PushRequest{Caller: c.caller(who), Event: clean(event), Ref: clean(ref), Key: clean(who.Key), Payload: payloadTo(p)}
-	resp := &handlerv1.PushResponse{}
-	call := &callstream.Call{Request: req, Response: resp, NonBlocking: c.inline}
+	call := &callstream.Call{Request: req, Response: &handlerv1.PushResponse{}}
 	call.Key = who.ScopedKey
 
 	c.send(c.spec(callstream.Push, ns, who), call, func(err error) {
@@ -276,6 +271,7 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 			return
 		}
 
+		resp, _ := call.Response.(*handlerv1.PushResponse)
 		r := pushResponse(resp)
 		r.Failed = call.Receipt.Failed
 		c.flush(call.Receipt.Owners, call.Receipt.Delivery, func() { done(r, nil) })

@@ -148,7 +148,7 @@ func inWorld(t *testing.T, cfg Config, test func(t *testing.T, w *world)) {
 		var err error
 		w.Callout, err = New(cfg, Deps{
 			Routers: w, FlushUntil: func(_ []string, _ *meshv1.Position, done func()) { done() },
-			NonBlocking: true, Dial: w.dial, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
+			Dial: w.dial, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
 			Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(w.reader)).Meter("test"),
 		})
 		if err != nil {

@@ -26,12 +26,13 @@ func (c *Callout) ReadHistory(trace []byte, req *meshv1.ReadHistoryRequest, done
 		timeout: historyTimeout, patience: historyTimeout,
 	}
 
-	resp := &meshv1.ReadHistoryResponse{}
-	c.send(o, &callstream.Call{Request: req, Response: resp}, func(err error) {
+	call := &callstream.Call{Request: req, Response: &meshv1.ReadHistoryResponse{}}
+	c.send(o, call, func(err error) {
 		if err != nil {
 			done(nil, err)
 			return
 		}
+		resp, _ := call.Response.(*meshv1.ReadHistoryResponse)
 		done(resp, nil)
 	})
 }

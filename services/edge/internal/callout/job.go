@@ -93,17 +93,8 @@ func (j *job) refuse(err error) {
 	j.done(err)
 }
 
-// start does not block. Unless [Deps.NonBlocking] is set, it calls no dependency in the goroutine of its caller, which
-// may hold a lock that the dependency needs.
+// start does not block.
 func (j *job) start() {
-	if j.callout.inline {
-		j.begin()
-		return
-	}
-	go j.begin()
-}
-
-func (j *job) begin() {
 	waited := j.endWait(nil)
 	j.watch.starts()
 

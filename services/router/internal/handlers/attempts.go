@@ -25,6 +25,8 @@ type flight struct {
 
 	repeats bool // see [schedule.Call.Repeats]
 	backend *backend
+	conn    transport
+	request webhook.Call
 	ticket  schedule.Call
 	counts  *counts
 	sent    time.Time // when the first attempt began
@@ -51,13 +53,13 @@ const (
 // send makes the attempts of a call. A push that finds no connection is sent again, so that a restart of the backend
 // does not lose it. That ends at ticket.Latest, the deadline of its wait in the queue. Each attempt has the whole
 // timeout.
-func (f *flight) send(ctx context.Context, attempt func(context.Context) error) error {
+func (f *flight) send(ctx context.Context) error {
 	f.sent = time.Now()
 	f.counts = f.metrics.begin(f.kind.Label, f.backend.target)
 
 	backoff := wait.Backoff{First: firstResend, Max: maxResend, Shorter: 0.5}
 	for {
-		err := f.timed(ctx, attempt)
+		err := f.timed(ctx)
 		unsent := err != nil && errors.As(err, new(webhook.UnsentError))
 		f.backend.unreachable.Store(unsent)
 
@@ -77,18 +79,21 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 
 // timed makes one attempt within its time limit. A push has the timeout of its namespace even if the edge has less
 // time, because its broadcasts are published in any case.
-func (f *flight) timed(ctx context.Context, attempt func(context.Context) error) error {
+func (f *flight) timed(ctx context.Context) error {
 	limit := f.edgeTimeout()
 	if f.kind == callstream.Push {
 		if !f.routes().endAtTimeout {
-			return f.withOvertime(ctx, attempt)
+			return f.withOvertime(ctx)
 		}
 		limit = f.timeout
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return attempt(ctx)
+	if f.kind == callstream.Leave {
+		return f.attemptLeave(ctx)
+	}
+	return f.conn.Do(ctx, &f.request)
 }
 
 // end records how the call has ended, frees its place, and returns the error for the edge.

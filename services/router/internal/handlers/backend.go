@@ -21,7 +21,6 @@ import (
 	"github.com/skein-mesh/skein/internal/resolve"
 	"github.com/skein-mesh/skein/internal/rpc"
 	"github.com/skein-mesh/skein/internal/telemetry"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/webhook"
 )
 
@@ -88,7 +87,8 @@ func Dial(
 
 // transport is the connection to a backend, over gRPC or HTTP.
 type transport interface {
-	grpc.ClientConnInterface
+	// Do fills in the response of a call. Its error is a gRPC status, or one of package webhook.
+	Do(ctx context.Context, call *webhook.Call) error
 	// Check returns the reason why the backend cannot receive calls, or nil.
 	Check(ctx context.Context) error
 	Close() error
@@ -101,16 +101,16 @@ type grpcTransport struct {
 	routes func() *Routes // with the headers that the connection sends
 }
 
-// Invoke implements transport. Like an HTTP connection, it returns [webhook.UnsentError] for a call that was not
+// Do implements transport. Like an HTTP connection, it returns [webhook.UnsentError] for a call that was not
 // sent, so that even a push can be repeated safely.
-func (t grpcTransport) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (t grpcTransport) Do(ctx context.Context, call *webhook.Call) error {
 	var p peer.Peer
 	headers := t.routes().requests.Headers
 	if trace.SpanFromContext(ctx).IsRecording() {
 		ctx = telemetry.WithCallee(ctx, telemetry.Callee{Target: t.CanonicalTarget(), Hide: headers.Hide})
 	}
 
-	err := t.ClientConn.Invoke(ctx, method, args, reply, append(opts, grpc.Peer(&p))...)
+	err := t.Invoke(ctx, call.Kind.Method, call.Request, call.Response, grpc.StaticMethod(), grpc.Peer(&p))
 	if err == nil {
 		return nil
 	}
@@ -150,12 +150,6 @@ func (t grpcTransport) Check(ctx context.Context) error {
 		return status.Error(codes.Unavailable, "its health check returns NOT_SERVING")
 	}
 	return nil
-}
-
-// client has the methods of a backend.
-type client struct {
-	handlerv1.ChannelHandlerClient
-	handlerv1.EventServiceClient
 }
 
 // backend is the router's state for one target. Each has its own scheduler, so that a backend that does not respond

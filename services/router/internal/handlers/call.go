@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -14,8 +13,8 @@ import (
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/internal/wait"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/schedule"
+	"github.com/skein-mesh/skein/services/router/internal/handlers/webhook"
 )
 
 // call is one request to the proxy, with the route that was selected for it. The route stays the same if the
@@ -28,37 +27,25 @@ type call struct {
 	extendWait func()           // makes the edge wait longer
 }
 
-// responseRules defines how to handle the response of a method. Both fields may be nil.
-type responseRules[Req, Resp any] struct {
-	check  func(*Req, *Resp) error          // reports why a response is invalid
-	reject func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
-}
-
-// method is a method of [client].
-type method[Req, Resp any] = func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error)
-
-// forward runs [callBackend] inside the gate, so that a stopping router waits for the call. If the router is stopping
-// already, it returns ErrStopping.
-func forward[Req, Resp any](
-	ctx context.Context, c call, req *Req, invoke method[Req, Resp], rules responseRules[Req, Resp],
-) (*Resp, error) {
+// forward runs [flight.callBackend] inside the gate, so that a stopping router waits for the call. resp is empty, and
+// becomes the response for the edge. If the router is stopping already, forward returns ErrStopping.
+func (c call) forward(ctx context.Context, resp proto.Message) error {
 	if !c.gate.enter() {
-		return nil, callstream.ErrStopping
+		return callstream.ErrStopping
 	}
 	defer c.gate.leave()
-	return callBackend(ctx, &flight{call: c}, req, invoke, rules)
+
+	c.edge.Response = resp
+	return (&flight{call: c}).callBackend(ctx, resp)
 }
 
 // callBackend waits until the scheduler allows a call, sends it, and validates its response. The timeout begins after
-// the wait, so that the queue takes none of the handler's time. The caller has entered the gate, and f has only its
-// call.
-func callBackend[Req, Resp any](
-	ctx context.Context, f *flight, req *Req, invoke method[Req, Resp], rules responseRules[Req, Resp],
-) (*Resp, error) {
-	c := f.call
+// the wait, so that the queue takes none of the handler's time. The caller has entered the gate.
+func (f *flight) callBackend(ctx context.Context, resp proto.Message) error {
+	c := &f.call
 	if c.target == "" {
 		c.metrics.count(ctx, c.kind.Label, "", unconfigured)
-		return nil, status.Errorf(codes.FailedPrecondition,
+		return status.Errorf(codes.FailedPrecondition,
 			"this router has no %s; configure the same namespaces for routers and edges", c.missing)
 	}
 
@@ -69,10 +56,11 @@ func callBackend[Req, Resp any](
 		outcome := outcomeOf(ctx, err)
 		c.metrics.count(ctx, c.kind.Label, b.target, outcome)
 		b.health.recordCall(ctx, outcome, err)
-		return nil, err
+		return err
 	}
 
-	f.backend = b
+	f.backend, f.conn = b, conn
+	f.request = webhook.Call{Kind: c.kind, Request: c.edge.Request, Response: resp}
 	f.ticket = c.newTicket()
 	f.ticket.Repeats = f.repeats
 	if c.kind.Outlives { // the edge may give up on a leave or stop, but the backend still needs it
@@ -87,7 +75,7 @@ func callBackend[Req, Resp any](
 		err := c.await(ctx, b, &f.ticket, decided)
 		waited(err)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		c.extendWait()
 	}
@@ -98,23 +86,11 @@ func callBackend[Req, Resp any](
 		defer release()
 	}
 
-	var resp *Resp
-	err = f.send(ctx, func(ctx context.Context) (err error) {
-		resp, err = invoke(client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}, ctx, req)
-		return err
-	})
-
-	if rejection := rejectionOf(err); rejection != nil && rules.reject != nil {
-		resp, err = rules.reject(rejection), nil
+	err = asRejection(f.send(ctx), resp)
+	if err == nil {
+		err = checkResponse(c.edge.Request, resp)
 	}
-	if err == nil && rules.check != nil {
-		err = rules.check(req, resp)
-	}
-
-	if err = f.end(ctx, err); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return f.end(ctx, err)
 }
 
 // outliveClient returns the context for a call that continues if its client leaves. Many backends finish a request that

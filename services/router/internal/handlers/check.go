@@ -45,8 +45,26 @@ func within(path string, err error) error {
 	return err
 }
 
+// checkResponse reports why the response to a request is invalid.
+func checkResponse(req, resp proto.Message) error {
+	var from *handlerv1.Caller
+	if ofChannel, ok := req.(interface{ GetCaller() *handlerv1.Caller }); ok {
+		from = ofChannel.GetCaller()
+	}
+
+	switch resp := resp.(type) {
+	case *handlerv1.ConnectResponse:
+		return checkConnect(resp)
+	case *handlerv1.JoinResponse:
+		return checkJoin(from, resp)
+	case *handlerv1.PushResponse:
+		return checkPush(from, resp)
+	}
+	return nil
+}
+
 // checkConnect validates the response to a connect. It also removes the claims for which null means "missing".
-func checkConnect(_ *handlerv1.ConnectRequest, resp *handlerv1.ConnectResponse) error {
+func checkConnect(resp *handlerv1.ConnectResponse) error {
 	code := resp.GetRejection().GetHttpStatus()
 	isError := code >= 400 && code <= 599
 	if code != 0 && !isError {
@@ -92,13 +110,13 @@ func checkClaims(text string) error {
 
 const errorReplyInJoin = "has the form of an error reply to a push"
 
-func checkJoin(req *handlerv1.JoinRequest, resp *handlerv1.JoinResponse) error {
+func checkJoin(from *handlerv1.Caller, resp *handlerv1.JoinResponse) error {
 	// A reply is only data, so it would admit a client that the handler meant to reject.
 	if resp.GetRejection() == nil && isErrorReply(jsonIn(resp.GetReply())) {
 		return invalidField("reply", "%s; to reject a join, return a rejection", errorReplyInJoin)
 	}
 
-	topic := req.GetCaller().GetTopic()
+	topic := from.GetTopic()
 	return cmp.Or(
 		checkSize(resp),
 		checkLen("rejection.reason", len(resp.GetRejection().GetReason()), MaxReason),
@@ -109,8 +127,8 @@ func checkJoin(req *handlerv1.JoinRequest, resp *handlerv1.JoinResponse) error {
 	)
 }
 
-func checkPush(req *handlerv1.PushRequest, resp *handlerv1.PushResponse) error {
-	topic := req.GetCaller().GetTopic()
+func checkPush(from *handlerv1.Caller, resp *handlerv1.PushResponse) error {
+	topic := from.GetTopic()
 	return cmp.Or(
 		checkSize(resp),
 		checkLen("rejection.reason", len(resp.GetRejection().GetReason()), MaxReason),
@@ -118,7 +136,7 @@ func checkPush(req *handlerv1.PushRequest, resp *handlerv1.PushResponse) error {
 		checkPayload("reply.response", topic, resp.GetReply().GetResponse()),
 		checkObject("assigns", resp.GetAssigns()),
 		checkPushes(topic, resp.GetPushes()),
-		checkBroadcasts(req.GetCaller(), resp.GetBroadcasts()),
+		checkBroadcasts(from, resp.GetBroadcasts()),
 		checkPresence("track", resp.GetTrack()),
 	)
 }

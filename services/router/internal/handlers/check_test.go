@@ -39,7 +39,7 @@ func TestCheckConnect(t *testing.T) {
 		"assigns: must be a JSON object":                     {Assigns: " [1]"},
 		"assigns: must be JSON text":                         {Assigns: "{"},
 	} {
-		compare(t, checkConnect(&handlerv1.ConnectRequest{}, resp), want)
+		compare(t, checkResponse(&handlerv1.ConnectRequest{}, resp), want)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestNullInClaimsMeansMissingUnlessThatAllowsMore(t *testing.T) {
 		{`{"exp":null`, `{"exp":null`, "claims: must be JSON text"},
 	} {
 		resp := &handlerv1.ConnectResponse{Claims: c.claims}
-		compare(t, checkConnect(&handlerv1.ConnectRequest{}, resp), c.problem)
+		compare(t, checkResponse(&handlerv1.ConnectRequest{}, resp), c.problem)
 		if resp.GetClaims() != c.passed {
 			t.Errorf("%s: the edge gets %s, want %s", c.claims, resp.GetClaims(), c.passed)
 		}
@@ -79,11 +79,11 @@ func TestCheckJoin(t *testing.T) {
 		"presence.meta: must be a JSON object":              {Presence: &handlerv1.Presence{Key: "a", Meta: "1"}},
 		"response: must be at most 16777216 bytes, got 178": {Pushes: slices.Repeat([]*handlerv1.Event{event("a", binary(1<<20))}, 17)},
 	} {
-		compare(t, checkJoin(req, resp), want)
+		compare(t, checkResponse(req, resp), want)
 	}
 	long := &handlerv1.JoinRequest{Caller: caller(text(channel.MaxBinaryTopicLen + 1))}
-	compare(t, checkJoin(long, &handlerv1.JoinResponse{Reply: jsonOf("{}")}), "")
-	compare(t, checkJoin(long, &handlerv1.JoinResponse{Reply: binary(1)}), "reply.binary: must be JSON in a topic of more than 255 bytes")
+	compare(t, checkResponse(long, &handlerv1.JoinResponse{Reply: jsonOf("{}")}), "")
+	compare(t, checkResponse(long, &handlerv1.JoinResponse{Reply: binary(1)}), "reply.binary: must be JSON in a topic of more than 255 bytes")
 }
 
 func TestCheckPush(t *testing.T) {
@@ -109,7 +109,7 @@ func TestCheckPush(t *testing.T) {
 		"broadcasts[0].idempotency_key: must be at most 255":    {Broadcasts: []*handlerv1.Broadcast{{Event: event("a", nil), IdempotencyKey: text(256)}}},
 		"track.key: must be 1 to 1024 bytes, got 0":             {Presence: &handlerv1.PushResponse_Track{Track: &handlerv1.Presence{}}},
 	} {
-		compare(t, checkPush(req, resp), want)
+		compare(t, checkResponse(req, resp), want)
 	}
 }
 
@@ -136,7 +136,7 @@ func FuzzCheckPush(f *testing.F) {
 	req := &handlerv1.PushRequest{Caller: caller("room:1")}
 	f.Fuzz(func(t *testing.T, wire []byte) {
 		var resp handlerv1.PushResponse
-		if proto.Unmarshal(wire, &resp) != nil || checkPush(req, &resp) != nil {
+		if proto.Unmarshal(wire, &resp) != nil || checkResponse(req, &resp) != nil {
 			return
 		}
 		for _, e := range resp.GetPushes() {

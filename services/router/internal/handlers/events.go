@@ -17,9 +17,7 @@ const (
 
 // events forwards a batch of events. After a timeout, the presence instance requests more time for the next attempt,
 // so that a slow event can succeed, and its copies do not pile up in the backend.
-func (c call) events(
-	ctx context.Context, req *handlerv1.HandleEventsRequest,
-) (*handlerv1.HandleEventsResponse, error) {
+func (c call) events(ctx context.Context) error {
 	if asked := c.edge.Timeout - eventsMargin; asked > c.timeout {
 		limited, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -36,6 +34,5 @@ func (c call) events(
 		c.timeout = min(asked, maxEventsTimeout)
 	}
 
-	return forward(ctx, c, req, client.HandleEvents,
-		responseRules[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
+	return c.forward(ctx, &handlerv1.HandleEventsResponse{})
 }

@@ -167,68 +167,46 @@ func (p *Proxy) Findings() []*adminv1.Finding {
 }
 
 // Serve implements [callstream.Handler].
-func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extendWait func()) (err error) {
+func (p *Proxy) Serve(ctx context.Context, edge *callstream.Call, extendWait func()) (err error) {
 	routes := p.routes()
-	var chosen route
-	callTo := func(r route) call {
-		chosen = r
-		return call{p, r, c, extendWait}
-	}
+	c := call{Proxy: p, edge: edge, extendWait: extendWait}
 
-	switch req := c.Request.(type) {
+	switch req := edge.Request.(type) {
 	case *handlerv1.PushRequest:
-		c.Response, c.Receipt, err = callTo(routes.topic(callstream.Push, req.GetCaller().GetTopic())).push(ctx, req)
+		c.route = routes.topic(callstream.Push, req.GetCaller().GetTopic())
+		edge.Response, edge.Receipt, err = c.push(ctx, req)
 	case *handlerv1.JoinRequest:
-		c.Response, err = callTo(routes.join(req.GetCaller().GetTopic(), c.Namespace)).join(ctx, req)
+		c.route = routes.join(req.GetCaller().GetTopic(), edge.Namespace)
+		err = c.join(ctx)
 	case *handlerv1.LeaveRequest:
-		c.Response, err = callTo(routes.topic(callstream.Leave, req.GetCaller().GetTopic())).leave(ctx, req)
+		c.route = routes.topic(callstream.Leave, req.GetCaller().GetTopic())
+		err = c.leave(ctx)
 	case *handlerv1.ConnectRequest:
-		c.Response, err = callTo(routes.connect(callstream.Connect)).connect(ctx, req)
+		c.route = routes.connect(callstream.Connect)
+		err = c.forward(ctx, &handlerv1.ConnectResponse{})
 	case *handlerv1.CheckOriginRequest:
-		c.Response, err = callTo(routes.connect(callstream.CheckOrigin)).checkOrigin(ctx, req)
+		c.route = routes.connect(callstream.CheckOrigin)
+		err = c.forward(ctx, &handlerv1.CheckOriginResponse{})
 	case *handlerv1.HandleEventsRequest:
-		c.Response, err = callTo(routes.events()).events(ctx, req)
+		c.route = routes.events()
+		err = c.events(ctx)
 	default:
-		err = status.Errorf(codes.Unimplemented, "%s is no call of a handler", c.Method)
+		err = status.Errorf(codes.Unimplemented, "%s is no call of a handler", edge.Method)
 	}
 
 	if err == nil {
-		p.mistakes.add(ctx, mistakeIn(c.Response), chosen.source())
+		p.mistakes.add(ctx, mistakeIn(edge.Response), c.source())
 	}
 	return err
 }
 
-func (c call) connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
-	return forward(ctx, c, req, client.Connect, responseRules[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
-		check: checkConnect,
-		reject: func(rejection *handlerv1.Rejection) *handlerv1.ConnectResponse {
-			return &handlerv1.ConnectResponse{Rejection: rejection}
-		},
-	})
-}
-
-func (c call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
-	resp, err := forward(ctx, c, req, client.Join, responseRules[handlerv1.JoinRequest, handlerv1.JoinResponse]{
-		check: checkJoin,
-		reject: func(rejection *handlerv1.Rejection) *handlerv1.JoinResponse {
-			return &handlerv1.JoinResponse{Rejection: rejection}
-		},
-	})
+func (c call) join(ctx context.Context) error {
+	resp := &handlerv1.JoinResponse{}
+	err := c.forward(ctx, resp)
 	if rejection := resp.GetRejection(); rejection != nil && resp.GetReply() == nil {
 		resp.Reply = reasonPayload(rejection)
 	}
-	return resp, err
-}
-
-func (c call) checkOrigin(
-	ctx context.Context, req *handlerv1.CheckOriginRequest,
-) (*handlerv1.CheckOriginResponse, error) {
-	rules := responseRules[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
-		reject: func(rejection *handlerv1.Rejection) *handlerv1.CheckOriginResponse {
-			return &handlerv1.CheckOriginResponse{Rejection: rejection}
-		},
-	}
-	return forward(ctx, c, req, client.CheckOrigin, rules)
+	return err
 }
 
 // HandleEvents implements skein.handler.v1. Presence instances call it.

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -14,33 +13,30 @@ import (
 )
 
 // leave forwards a leave, unless the backend has shown that it does not implement this optional call.
-func (c call) leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
-	invoke := client.Leave
+func (c call) leave(ctx context.Context) error {
+	resp := &handlerv1.LeaveResponse{}
 	if c.target != "" {
-		b, release := c.backends.hold(c.target)
-		defer release()
-		if b.leaves.skips(c.topics) {
+		if b := c.backends.configured(c.target); b.leaves.skips(c.topics) {
 			c.metrics.count(ctx, c.kind.Label, b.target, skipped)
-			return &handlerv1.LeaveResponse{}, nil
-		}
-
-		invoke = func(
-			stub client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption,
-		) (*handlerv1.LeaveResponse, error) {
-			if b.leaves.skips(c.topics) { // other leaves have shown this while the call was queued
-				return &handlerv1.LeaveResponse{}, errSkipped
-			}
-
-			resp, err := stub.Leave(ctx, req, opts...)
-			missing := b.leaves.record(c.topics, err)
-			if missing {
-				return &handlerv1.LeaveResponse{}, nil
-			}
-			return resp, err
+			c.edge.Response = resp
+			return nil
 		}
 	}
+	return c.forward(ctx, resp)
+}
 
-	return forward(ctx, c, req, invoke, responseRules[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+// attemptLeave makes one attempt of a leave, for which a missing route is no failure.
+func (f *flight) attemptLeave(ctx context.Context) error {
+	if f.backend.leaves.skips(f.topics) { // other leaves have shown this while the call was queued
+		return errSkipped
+	}
+
+	err := f.conn.Do(ctx, &f.request)
+	missing := f.backend.leaves.record(f.topics, err)
+	if missing {
+		return nil
+	}
+	return err
 }
 
 // errSkipped ends a call that has waited for a route that does not exist.

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/callstream"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/webhook"
 )
 
 // overtime is how long a push stays open after its timeout. Many backends finish a push whose caller has left, so
@@ -22,15 +21,13 @@ var errNoResponse = status.Error(codes.DeadlineExceeded, "no response in time")
 
 // withOvertime makes an attempt that can outlast its timeout. It stays on the caller's goroutine, because nearly
 // all calls end in time.
-func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context) error) error {
+func (f *flight) withOvertime(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	var progress *webhook.Progress
-	var sending context.Context
-	if f.backend.overHTTP {
-		sending, progress = webhook.WithProgress(ctx)
-	} else {
+	f.request.Connected.Store(false)
+	sending := ctx
+	if !f.backend.overHTTP { // gRPC passes the deadline on
 		var stop context.CancelFunc
 		sending, stop = context.WithTimeout(ctx, f.timeout+overtime)
 		defer stop()
@@ -42,12 +39,12 @@ func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context)
 	timer := time.AfterFunc(f.timeout, func() {
 		defer watch.Done()
 		defer cancel(context.DeadlineExceeded)
-		if progress == nil || progress.Connected() { // otherwise the backend certainly lacks the push
+		if !f.backend.overHTTP || f.request.Connected.Load() { // otherwise the backend certainly lacks the push
 			f.outlast(ctx)
 		}
 	})
 
-	err := attempt(sending)
+	err := f.conn.Do(sending, &f.request)
 	if timer.Stop() {
 		return err
 	}

@@ -50,7 +50,7 @@ func (c call) push(
 func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from origin, repeats bool) (pushResult, ending) {
 	f := &flight{call: c, repeats: repeats}
 	result := pushResult{caller: req.GetCaller()}
-	result.resp, result.err = f.callPush(context.WithoutCancel(ctx), req)
+	result.resp, result.err = f.callPush(context.WithoutCancel(ctx))
 	if f.late && result.err != nil {
 		c.warnUnanswered(ctx, req, result.err)
 	}
@@ -90,19 +90,17 @@ func (c call) warnUnanswered(ctx context.Context, req *handlerv1.PushRequest, er
 }
 
 // callPush calls the handler, and turns a rejection into an error reply. The caller has entered the gate.
-func (f *flight) callPush(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	resp, err := callBackend(ctx, f, req, client.Push, responseRules[handlerv1.PushRequest, handlerv1.PushResponse]{
-		check: checkPush,
-		reject: func(rejection *handlerv1.Rejection) *handlerv1.PushResponse {
-			return &handlerv1.PushResponse{Rejection: rejection}
-		},
-	})
-	if err == nil && f.stayedOpen {
+func (f *flight) callPush(ctx context.Context) (*handlerv1.PushResponse, error) {
+	resp := &handlerv1.PushResponse{}
+	if err := f.callBackend(ctx, resp); err != nil {
+		return nil, err
+	}
+	if f.stayedOpen {
 		f.noteSlow(ctx)
 	}
 
 	if rejection := resp.GetRejection(); rejection != nil {
 		resp = &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(rejection)}}
 	}
-	return resp, err
+	return resp, nil
 }

@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/skein-mesh/skein/internal/checks"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -16,17 +18,27 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/handlers/webhook"
 )
 
-// rejectionOf returns the rejection that an error of a backend means, or nil. gRPC
-// backends reject callers with these two codes.
-func rejectionOf(err error) *handlerv1.Rejection {
-	s := status.Convert(err)
-	reason := cmp.Or(s.Message(), "unauthorized")
-	switch s.Code() { //nolint:exhaustive // all other errors are failures
+// asRejection turns the two codes with which backends reject callers into a response with a rejection. It returns err
+// if that is a failure, or if the response cannot have a rejection.
+func asRejection(err error, resp proto.Message) error {
+	var code uint32
+	switch status.Code(err) { //nolint:exhaustive // all other errors are failures
 	case codes.PermissionDenied:
-		return &handlerv1.Rejection{Reason: reason, HttpStatus: http.StatusForbidden}
+		code = http.StatusForbidden
 	case codes.Unauthenticated:
-		return &handlerv1.Rejection{Reason: reason, HttpStatus: http.StatusUnauthorized}
+		code = http.StatusUnauthorized
+	default:
+		return err
 	}
+
+	field := resp.ProtoReflect().Descriptor().Fields().ByName("rejection")
+	if field == nil {
+		return err
+	}
+
+	rejection := &handlerv1.Rejection{Reason: cmp.Or(status.Convert(err).Message(), "unauthorized"), HttpStatus: code}
+	proto.Reset(resp) // a gRPC backend can send a message before its status
+	resp.ProtoReflect().Set(field, protoreflect.ValueOfMessage(rejection.ProtoReflect()))
 	return nil
 }
 

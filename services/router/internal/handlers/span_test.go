@@ -20,6 +20,7 @@ import (
 	"github.com/skein-mesh/skein/internal/telemetry/spantest"
 	"github.com/skein-mesh/skein/pkg/channel"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/router/internal/handlers/webhook"
 )
 
 func TestSpanNamesAHandlerThatCannotBeReached(t *testing.T) {
@@ -33,7 +34,8 @@ func TestSpanNamesAHandlerThatCannotBeReached(t *testing.T) {
 		}
 		defer conn.Close()
 		transport := grpcTransport{ClientConn: conn, routes: func() *Routes { return &Routes{} }}
-		_, err = handlerv1.NewChannelHandlerClient(transport).Push(ctx, &handlerv1.PushRequest{})
+		push := &webhook.Call{Kind: callstream.Push, Request: &handlerv1.PushRequest{}, Response: &handlerv1.PushResponse{}}
+		err = transport.Do(ctx, push)
 		w.expect(err, codes.Unavailable)
 		recorder.Expect(t, "skein.handler.v1.ChannelHandler/Push, server.address=chat, error.type=UNAVAILABLE")
 	})

@@ -40,7 +40,7 @@ func BenchmarkPush(b *testing.B) {
 	push := func() {
 		ctx, cancel := context.WithCancel(b.Context())
 		defer cancel()
-		if _, err := handlerv1.NewChannelHandlerClient(conn).Push(ctx, usualPush); err != nil {
+		if err := conn.Do(ctx, pushCall(usualPush)); err != nil {
 			b.Fatal(err)
 		}
 	}

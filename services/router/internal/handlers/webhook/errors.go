@@ -8,10 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/skein-mesh/skein/internal/descriptors"
 )
@@ -62,18 +60,13 @@ func interrupted(ctx context.Context, what string, err error) error {
 	return status.Errorf(codes.Unavailable, "%s: %v", what, err)
 }
 
-// withRetryAfter adds the header Retry-After to a status, in the form that gRPC backends use.
-func withRetryAfter(s *status.Status, h http.Header) *status.Status {
-	var pause time.Duration
+// retryAfter returns the pause that the header Retry-After asks for. It is not positive without one.
+func retryAfter(h http.Header) time.Duration {
 	if seconds, err := strconv.ParseUint(h.Get("Retry-After"), 10, 32); err == nil {
-		pause = time.Duration(seconds) * time.Second
-	} else if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
-		pause = time.Until(at)
+		return time.Duration(seconds) * time.Second
 	}
-
-	detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(pause)})
-	if err == nil && pause > 0 {
-		return detailed
+	if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
+		return time.Until(at)
 	}
-	return s
+	return 0
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/pool"
 )
 
@@ -100,7 +101,7 @@ func failure(at endpoint, resp pool.Response, body []byte, rejectable bool) erro
 	}
 
 	failed := status.Newf(code, "POST %s returned status %d with %s", at.path, resp.Status, detail)
-	return withRetryAfter(failed, resp.Header).Err()
+	return callstream.WithRetry(failed, retryAfter(resp.Header))
 }
 
 func isPage(body []byte) bool { return bytes.HasPrefix(body, []byte("<")) }

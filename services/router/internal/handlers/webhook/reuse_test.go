@@ -70,7 +70,7 @@ func TestPushesSurviveServersThatCloseWithoutNotice(t *testing.T) {
 				conn := New(&url.URL{Scheme: "http", Host: "app.test"}, Config{Dial: c.server.dial, Settings: func() *Settings { return &Settings{} }, MaxResponse: 100, Log: slog.New(slog.DiscardHandler)})
 				var lost int64
 				for range pushes {
-					if _, err := handlerv1.NewChannelHandlerClient(conn).Push(t.Context(), &handlerv1.PushRequest{}); err != nil {
+					if err := conn.Do(t.Context(), pushCall(&handlerv1.PushRequest{})); err != nil {
 						lost++
 					}
 					time.Sleep(c.pause) // virtual time

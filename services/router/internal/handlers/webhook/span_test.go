@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/telemetry/spantest"
 	"github.com/skein-mesh/skein/internal/testkit"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -68,7 +69,8 @@ func TestEachRequestHasASpan(t *testing.T) {
 					Dial: server.dial, Settings: func() *Settings { return &Settings{} },
 					MaxResponse: 100, Log: slog.New(slog.DiscardHandler),
 				})
-				_, _ = handlerv1.NewChannelHandlerClient(conn).Join(ctx, &handlerv1.JoinRequest{}) // the spans have the result
+				join := &Call{Kind: callstream.Join, Request: &handlerv1.JoinRequest{}, Response: &handlerv1.JoinResponse{}}
+				_ = conn.Do(ctx, join) // the spans have the result
 				conn.Close()
 				time.Sleep(time.Minute) // virtual time
 				recorder.Expect(t, tc.want...)

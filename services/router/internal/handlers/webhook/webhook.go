@@ -9,10 +9,8 @@ import (
 	"log/slog"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/callstream"
@@ -76,33 +74,33 @@ func New(base *url.URL, cfg Config) *Conn {
 	return &Conn{cfg: cfg, basicAuth: basicAuth(base.User), urls: urls, pool: connections}
 }
 
-// Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status, an [UnsentError] or
-// an [InvalidError].
-func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
-	kind := callstream.KindOf(method)
-	req, isRequest := args.(proto.Message)
-	resp, isResponse := reply.(proto.Message)
-	if kind == nil || !isRequest || !isResponse {
-		return status.Errorf(codes.Unimplemented, "%s has no HTTP form", method)
-	}
+// Call is one call of a handler.
+type Call struct {
+	Kind     *callstream.Kind
+	Request  proto.Message
+	Response proto.Message // is empty at first
 
-	at := endpoint{Kind: kind, path: kind.Path, settings: c.cfg.Settings()}
+	Connected atomic.Bool // is set as soon as the backend may have the request; may be read while the call runs
+}
+
+// Do fills in the response of a call. Its error is a gRPC status, an [UnsentError] or an [InvalidError].
+func (c *Conn) Do(ctx context.Context, call *Call) error {
+	at := endpoint{Kind: call.Kind, path: call.Kind.Path, settings: c.cfg.Settings()}
 	if at.settings.FinalSlash {
 		at.path += "/"
 	}
-	request := c.request(ctx, at, req)
+	request := c.request(ctx, at, call.Request)
+	request.Connected = &call.Connected
 
 	return c.retries.do(ctx, !at.Repeatable, func() error {
 		defer func() { at.resent++ }()
-		return c.post(ctx, at, request, resp)
+		return c.post(ctx, at, request, call.Response)
 	})
 }
 
 // post makes one attempt. It follows no redirects.
 func (c *Conn) post(ctx context.Context, at endpoint, req pool.Request, into proto.Message) error {
 	span := beginSpan(ctx, at, &req)
-	req.Connected = connectedFlag(ctx)
-
 	resp, sent, err := c.pool.Send(ctx, req)
 	if err != nil {
 		err = unanswered(ctx, at.path, sent, err)
@@ -112,11 +110,6 @@ func (c *Conn) post(ctx context.Context, at endpoint, req pool.Request, into pro
 	}
 	span.end(err)
 	return err
-}
-
-// NewStream implements [grpc.ClientConnInterface].
-func (*Conn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
-	return nil, status.Error(codes.Unimplemented, "streams have no HTTP form")
 }
 
 // Check reports whether the backend accepts connections. It sends no request, which would

@@ -120,13 +120,17 @@ func TestResponseOverHTTP2IsReadToItsEnd(t *testing.T) {
 	})
 	defer conn.Close()
 	for range 2 { // on a new connection, and on a reused one
-		if _, err := handlerv1.NewChannelHandlerClient(conn).Push(t.Context(), &handlerv1.PushRequest{}); err != nil {
+		if err := conn.Do(t.Context(), pushCall(&handlerv1.PushRequest{})); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-reset; err != nil {
 			t.Errorf("the stream was reset: %v", err)
 		}
 	}
+}
+
+func pushCall(req *handlerv1.PushRequest) *Call {
+	return &Call{Kind: callstream.Push, Request: req, Response: &handlerv1.PushResponse{}}
 }
 
 func isPayload(m protoreflect.MessageDescriptor) bool { return m != nil && m.Name() == "Payload" }
