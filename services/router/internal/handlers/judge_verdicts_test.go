@@ -50,13 +50,11 @@ func TestSlowApplicationsUnderFaults(t *testing.T) {
 // missed has the share of the incidents that break each property, in the first 1,000 seeds. The others must always
 // hold. tests/bench/README.md has the causes.
 var missed = map[string]float64{
-	"1 blocked messages shut nobody out":       3.0 / 72,
 	"1 plain pushes give the pool back":        2.0 / 106,
 	"2 a channel's pushes are stored in order": 3.0 / 401,
-	"2 a message arrives":                      1.0 / 420,
 	"2 a stall loses no stored message":        8.0 / 124,
 	"2 slow plain pushes are broadcast":        3.0 / 42,
-	"2 stuck messages let a slow one arrive":   1.0 / 30,
+	"2 stuck messages let a slow one arrive":   1.0 / 30, // none of these seeds, but chance decides which retry gets a place
 }
 
 // tolerated returns how many of n incidents may break a property: the known share, and three standard deviations for
