@@ -22,6 +22,7 @@ import (
 type network struct {
 	ended   chan struct{} // closed by end
 	traffic meter
+	nearby  bool // no stream is slow, as within one site; set it before the first one
 
 	mu        sync.Mutex // guards the fields below
 	random    *rand.Rand
@@ -171,7 +172,7 @@ func (n *network) pipe(ctx context.Context, from string, l *listener) (near, far
 
 // latency returns the latency of a new stream. Most streams are fast, and some are slow.
 func (n *network) latency() time.Duration {
-	if n.random.IntN(3) == 0 {
+	if !n.nearby && n.random.IntN(3) == 0 {
 		return time.Duration(n.random.IntN(40)) * time.Millisecond
 	}
 	return time.Duration(n.random.IntN(2000)) * time.Microsecond

@@ -43,6 +43,7 @@ type population struct {
 	members []*resident
 
 	signer   atomic.Pointer[token.Signer]
+	pace     atomic.Int64 // nanoseconds that the fleet took for each client when all connected
 	joined   atomic.Int64 // channels
 	received atomic.Int64 // broadcasts
 	told     atomic.Int64 // phx_error in the shared topic
@@ -51,6 +52,12 @@ type population struct {
 	mu      sync.Mutex // guards the fields below
 	edges   []*edgeNode
 	noticed map[string]int
+}
+
+// timeToServe returns how long some clients took to connect. All services and clients share the cores of one machine,
+// so a happening at a fixed rate would overload a slow or busy one.
+func (p *population) timeToServe(clients int) time.Duration {
+	return time.Duration(p.pace.Load()) * time.Duration(clients)
 }
 
 func (p *population) notice(what string) {
@@ -289,7 +296,7 @@ func (r *resident) renew(conn *wsclient.Conn, topic string, p *place) {
 
 	r.renewedAt = time.Now()
 	r.renewals++
-	life := soon + time.Duration(r.number)*500*time.Microsecond
+	life := soon + r.timeToServe(r.number)
 	if r.renewals > 1 {
 		life = time.Hour
 		r.renewed.Add(1)

@@ -137,14 +137,15 @@ func (p plan) measure(t *testing.T) (costs []time.Duration) {
 
 	for _, h := range p.happenings {
 		runtime.GC() // so that a cheap happening does not pay for the garbage of others
-		began, used := time.Now(), processTime(t)
+		began, used, waited := time.Now(), processTime(t), timeWithoutACore()
 		l.goThrough(h)
 		costs = append(costs, (processTime(t)-used)/time.Duration(p.clients))
 
 		l.broadcast(1) // It shows that every client is served, and follows what they have yet to notice.
 		l.awaitDeliveries()
 		noticed := l.people.takeNoticed()
-		t.Logf("%d clients: %s: %s, noticed %v", p.clients, h.name, time.Since(began).Round(time.Millisecond), noticed)
+		t.Logf("%d clients: %s: %.1f s, with %.1f s of CPU time and %.1f s without a core; noticed %v", p.clients, h.name,
+			time.Since(began).Seconds(), (processTime(t) - used).Seconds(), (timeWithoutACore() - waited).Seconds(), noticed)
 
 		maps.DeleteFunc(noticed, func(what string, _ int) bool { return slices.Contains(h.allows, what) })
 		if len(noticed) > 0 {
@@ -161,6 +162,20 @@ func processTime(t *testing.T) time.Duration {
 		t.Fatal(err)
 	}
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+// timeWithoutACore returns for how long the threads of this process together have waited for a core, or 0 where the
+// system does not report it. The services' timeouts run meanwhile, so it shows whether other programs can have caused
+// a failure.
+func timeWithoutACore() (sum time.Duration) {
+	threads, _ := filepath.Glob("/proc/self/task/*/schedstat")
+	for _, file := range threads {
+		var running, waiting time.Duration
+		text, _ := os.ReadFile(file) // the thread may have ended
+		_, _ = fmt.Sscan(string(text), &running, &waiting)
+		sum += waiting
+	}
+	return sum
 }
 
 func (p plan) begin(t *testing.T) (l *testbed, stop func()) {
@@ -180,6 +195,7 @@ func (p plan) begin(t *testing.T) (l *testbed, stop func()) {
 	s := size{edges: p.edges, routers: 3, presence: 2, stored: p.stored, more: names, tuneEdge: l.tune}
 	s.delay = edge.Default().Delay
 	l.fleet = newFleet(t, s, newNetwork(1), newGossip(1))
+	l.network.nearby = true
 	ctx, cancel := context.WithCancel(context.Background())
 	l.people = &population{network: l.network, ctx: ctx, noticed: map[string]int{}}
 	l.useKey("first")
@@ -205,11 +221,9 @@ func (p plan) begin(t *testing.T) (l *testbed, stop func()) {
 	}
 }
 
-// tune gives a drain more time than its default, because both edges and all clients share the cores.
 func (l *testbed) tune(cfg *edge.Config) {
 	cfg.Secrets, cfg.Leeway = l.secrets, 0
 	cfg.IdleTimeout = 24 * time.Hour // the clients send no heartbeats
-	cfg.Spread = max(time.Duration(l.channels()/int64(l.plan.edges))*300*time.Microsecond, 3*time.Second)
 	l.config = *cfg
 }
 
@@ -318,11 +332,13 @@ func (l *testbed) broadcast(messages int) {
 // connect starts the clients as fast as the fleet admits them.
 func (l *testbed) connect() {
 	const pendingJoins = 2000
+	began := time.Now()
 	for client := range l.plan.clients {
 		started := int64(client * (l.plan.personalTopics + 2))
 		l.await("the joins advance", func() bool { return started-l.people.joined.Load() < pendingJoins })
 		l.people.add(l.plan.personalTopics)
 	}
+	l.people.pace.Store(int64(time.Since(began)) / int64(l.plan.clients))
 }
 
 func (l *testbed) publishToEach() {
@@ -413,6 +429,10 @@ func (l *testbed) successor() *edgeNode {
 }
 
 func (l *testbed) drainEdge() {
+	const costOfAMove = 3 // in first connections, with some room
+	l.config.Spread = max(l.people.timeToServe(costOfAMove*l.plan.clients/l.plan.edges), 3*time.Second)
+	l.reload()
+
 	old := l.successor()
 	old.end(l.t)
 	l.forgetEdge(old)
