@@ -255,6 +255,8 @@ part_arm64() {
 part_compose() {
   quietly .ci/tool docker-compose version # installs both, because the machines of the tests have no network
   quietly .ci/tool docker-compose-2 version
+  quietly .ci/tool jaeger --path # compiling would starve the fleets of other tests
+  quietly .ci/baselines
   suite -parallel 3 -timeout 110m -skip "$without_fleet" ./tests/compose
   follows images || part_images
 }
