@@ -218,6 +218,22 @@ func deployFromClone(t *testing.T, m *machine) {
 	}
 }
 
+func TestDeployReachesEdgesThatRequireTheProxyProtocol(t *testing.T) {
+	t.Parallel()
+	m := startBuilder(t)
+	m.createProject(t)
+	m.run(t, `sed -i '/_COUNT/s/=.*/=1/' config/fleet.env
+		printf 'proxy_protocol: true\nproxy_protocol_from: [172.16.0.0/12]\n' >>config/skein.yaml
+		echo 'services: {balancer: {environment: {PROXY_PROTOCOL: "on"}}}' >proxy.yaml
+		sed -i 's|skein/fleet.yaml|&, proxy.yaml|' compose.yaml
+		docker compose up --detach`)
+	m.until(t, "docker compose run --rm -T skein verify --duration 1s")
+
+	before := m.inventory(t)
+	m.run(t, "SKEIN_CANARY=0 skein/deploy")
+	wantReplaced(t, before, m.inventory(t), "edge")
+}
+
 // TestConversion converts a folder of the last release with Valkey while it serves, and replaces its containers.
 func TestConversion(t *testing.T) {
 	t.Parallel()

@@ -92,6 +92,10 @@ func (c *client) connect(ctx context.Context) *websocket.Conn {
 		HandshakeTimeout: 10 * time.Second, TLSClientConfig: c.tls, Proxy: http.ProxyFromEnvironment,
 		NetDialContext: c.run.dial,
 	}
+	if c.run.options.ProxyHeader {
+		dialer.Proxy, dialer.NetDialContext = nil, c.run.dialAsBalancer // an HTTP proxy would get the header
+	}
+
 	address, err := c.address()
 	if err != nil {
 		c.fail(err)

@@ -31,6 +31,7 @@ type Options struct {
 	Resume      bool          `conf:"resume"        usage:"clients resume after a reconnect, and must receive every message or learn that they have to reload; the topics need a history"`
 	TokenFile   string        `conf:"token-file"    usage:"file with a token for the sockets; clients read it again when they connect and when an edge requests a new token" secret:"file"`
 	JoinParams  string        `conf:"join-params"   usage:"parameters of each join as a JSON object, such as {\"token\":\"abc\"}" secret:"true"`
+	ProxyHeader bool          `conf:"proxy-header"  usage:"begin each socket with a PROXY protocol header, to reach edges with proxy_protocol without their load balancer; their proxy_protocol_from must include this machine"`
 }
 
 // Default returns options that publish for one minute through an edge on this machine.

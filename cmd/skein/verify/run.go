@@ -65,7 +65,7 @@ type run struct {
 	joinParams json.RawMessage
 	deliveries *deliveries
 	clients    []*client
-	dial       func(ctx context.Context, network, address string) (net.Conn, error) // nil uses the network
+	dial       func(ctx context.Context, network, address string) (net.Conn, error)
 	clock      clock
 	ending     atomic.Bool // publishing has ended
 
@@ -133,7 +133,7 @@ func (r *run) execute(ctx context.Context, deps Deps) (*Result, error) {
 func newRun(o Options, deps Deps) *run {
 	r := &run{
 		options: o, prefix: o.Prefix + strings.ToLower(rand.Text()[:8]) + ":",
-		joinParams: json.RawMessage(o.JoinParams), errors: map[string]int{},
+		joinParams: json.RawMessage(o.JoinParams), errors: map[string]int{}, dial: new(net.Dialer).DialContext,
 	}
 	// The backend is publisher 0, so there is one more publisher than there are publishing clients.
 	publishers := publisherOf(min(o.Subscribers, socketPublishers))

@@ -3,6 +3,9 @@ package verify
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +21,23 @@ const (
 
 // errCut ends a socket that received nothing, not even heartbeat replies.
 var errCut = errors.New("no heartbeat reply")
+
+// proxyHeader names no client, so an edge uses the address of the connection.
+const proxyHeader = "PROXY UNKNOWN\r\n"
+
+// dialAsBalancer opens a connection with the PROXY protocol, whose header precedes TLS.
+func (r *run) dialAsBalancer(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := r.dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+
+	_, err = io.WriteString(conn, proxyHeader)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("send the PROXY protocol header: %w", err), conn.Close())
+	}
+	return conn, nil
+}
 
 // socket is a WebSocket whose timeouts use the [clock] of the run.
 type socket struct {

@@ -1,8 +1,12 @@
 package verify
 
 import (
+	"context"
+	"io"
+	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,6 +33,29 @@ func openSocket(t *testing.T) (*socket, *websocket.Conn) {
 	s := &socket{run: &run{}, conn: conn}
 	go s.watch(t.Context())
 	return s, <-accepted
+}
+
+func TestProxyHeaderPrecedesTheRequestAndTLS(t *testing.T) {
+	for edge, want := range map[string]string{
+		"ws://edge": "PROXY UNKNOWN\r\nGET ", "wss://edge": "PROXY UNKNOWN\r\n\x16\x03",
+	} {
+		o := Default()
+		o.Edge, o.ProxyHeader = []string{edge}, true
+		r := newRun(o, Deps{})
+		near, far := net.Pipe()
+		r.dial = func(context.Context, string, string) (net.Conn, error) { return near, nil }
+
+		var connecting sync.WaitGroup
+		connecting.Go(func() { r.clients[0].connect(t.Context()) })
+		got := make([]byte, len(want))
+		_, err := io.ReadFull(far, got)
+		_ = far.Close()
+		connecting.Wait()
+
+		if err != nil || string(got) != want {
+			t.Errorf("%s: got %q and %v, want %q", edge, got, err, want)
+		}
+	}
 }
 
 func TestWriteTimesOutOnlyWhileTheProcessRuns(t *testing.T) {
