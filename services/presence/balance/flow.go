@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -18,10 +19,18 @@ type flow struct {
 	high, low float64 // new connections of edges with a high weight, and with the minimum weight; since the last result
 	expected  float64 // new connections that edges with a high weight should have received
 	effect    weightEffect
-	measured  float64 // measured share of new connections on edges with a high weight, at the last result
-	wanted    float64 // expected share at the last result
+	measured  float64 // measured share of new connections on edges with a high weight, while effect is ignored
+	wanted    float64 // expected share at the same time
 
-	favoured []string // the serving edges with a high weight in the previous step, by id/incarnation
+	favoured  map[string]*fleetv1.Edge // the serving edges with a high weight in the previous step, by id/incarnation
+	suspicion *suspicion               // nil without one
+}
+
+// suspicion is a measurement which says that load balancers ignore the weights. They are right to avoid an edge that
+// has crashed, whose last report outlives it by some seconds. So it holds only when the edges have reported again.
+type suspicion struct {
+	measured, wanted float64
+	awaited          map[string]*fleetv1.Edge // the favoured edges that have not, with their report at that time
 }
 
 // counters contains the counters of one incarnation of an edge.
@@ -179,27 +188,33 @@ func sumOf(nodes []*node, counts map[string]int) (total int) {
 	return total
 }
 
-// excuseCrashes discards the measurement if an edge with a high weight has vanished. Its last report has outlived it by
-// some seconds, in which load balancers were right to avoid it.
-func (f *flow) excuseCrashes(nodes []*node) {
-	running := map[string]bool{}
-	var favoured []string
+// confirm discards the measurement if an edge with a high weight has vanished, and accepts a suspicion once all of them
+// have outlived it.
+func (f *flow) confirm(nodes []*node) {
+	running, before := map[string]*fleetv1.Edge{}, f.favoured
+	f.favoured = map[string]*fleetv1.Edge{}
 	for _, n := range nodes {
-		running[incarnationOf(n)] = true
+		running[incarnationOf(n)] = n.Edge
 		if n.serving && n.GetWeight() > floor {
-			favoured = append(favoured, incarnationOf(n))
+			f.favoured[incarnationOf(n)] = n.Edge
 		}
 	}
 
-	crashed := slices.ContainsFunc(f.favoured, func(process string) bool { return !running[process] })
-	f.favoured = favoured
-	if !crashed {
-		return
+	for process := range before {
+		if running[process] == nil {
+			f.high, f.low, f.expected, f.suspicion = 0, 0, 0, nil
+		}
 	}
 
-	f.high, f.low, f.expected = 0, 0, 0
-	if f.effect == ignored {
-		f.effect = unknown
+	s := f.suspicion
+	if s == nil {
+		return
+	}
+	maps.DeleteFunc(s.awaited, func(process string, report *fleetv1.Edge) bool {
+		return running[process].GetUptimeMs() > report.GetUptimeMs()
+	})
+	if len(s.awaited) == 0 {
+		f.effect, f.measured, f.wanted, f.suspicion = ignored, s.measured, s.wanted, nil
 	}
 }
 
@@ -225,9 +240,13 @@ func (f *flow) respond(p *pool) {
 	if f.high+f.low < evidence {
 		return
 	}
-	f.effect, f.measured, f.wanted = followed, f.high/(f.high+f.low), f.expected/(f.high+f.low)
-	if f.measured < f.wanted*response {
-		f.effect = ignored
+
+	measured, wanted := f.high/(f.high+f.low), f.expected/(f.high+f.low)
+	switch {
+	case measured >= wanted*response:
+		f.effect, f.suspicion = followed, nil
+	case f.suspicion == nil:
+		f.suspicion = &suspicion{measured: measured, wanted: wanted, awaited: maps.Clone(f.favoured)}
 	}
 	f.high, f.low, f.expected = 0, 0, 0
 }

@@ -80,7 +80,7 @@ func (p *Planner) Step(s Sample) Decision {
 	f := newFleet(s, p.pressure.factor)
 	f.trial = p.canary.moving
 	p.members.step(f, s, p.settings)
-	p.flow.excuseCrashes(f.nodes)
+	p.flow.confirm(f.nodes)
 
 	p.plan.mark(f)
 	for _, pool := range f.pools {

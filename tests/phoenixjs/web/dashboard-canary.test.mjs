@@ -227,6 +227,11 @@ test("clients that move twice do not make the page count more moved clients than
 test("when the only green edge dies after a rollout, blue stands in, and nobody blames the load balancer", async () => {
   await run("skein", ["rollout", "--from", "blue", "--to", "green", "--detach", ...presence()]);
   await shows(".rollout .ends", "60 on green");
+  await page.evaluate(() => {
+    globalThis.blamed = false;
+    const note = () => (globalThis.blamed ||= /ignore the weights/i.test(document.body.textContent));
+    new MutationObserver(note).observe(document.body, { subtree: true, characterData: true, childList: true });
+  });
   await fleet.edges.pop().stop("SIGKILL");
 
   const standIn = "No edge of green is ready, so blue gets the new clients for now.";
@@ -237,12 +242,8 @@ test("when the only green edge dies after a rollout, blue stands in, and nobody 
   // The command line counts the edge until its last report has expired.
   const status = () => run("skein", ["rollout", "status", ...presence()]);
   await eventually("skein rollout status says the same", async () => (await status()).includes(standIn));
-
-  // So does the planner, until its next step. No further client connects, so a wrong warning would stay.
-  await eventually("nobody blames the load balancer", async () => {
-    const texts = [await run("skein", ["rebalance", "status", ...presence()]), await page.locator("main").textContent()];
-    return !texts.some((text) => /ignore the weights/i.test(text));
-  });
+  assert.doesNotMatch(await run("skein", ["rebalance", "status", ...presence()]), /ignore the weights/);
+  assert.equal(await page.evaluate(() => globalThis.blamed), false);
 });
 
 test("an edge that has become ready is no longer listed as not ready", async () => {
