@@ -15,10 +15,12 @@ import (
 func (e *Edge) activity() *fleetv1.Activity {
 	delivery := e.uplink.Latency()
 	pushes, pushers := e.clients.failedPushes()
+	streams := e.clients.sockets.Streams()
 	return &fleetv1.Activity{
 		Closed: e.clients.closed(), RejectedJoins: e.clients.rejectedJoins(), RejectedJoiners: new(e.clients.joiners()),
 		RejectedSockets: e.rejections("socket refused"), JoinRejections: e.rejections("join refused"),
 		FailedPushes: pushes, FailedPushers: pushers, RefusedConnections: e.rejections("connection refused"),
+		AcceptedStreams: streams.Accepted.Load(), StoppedStreams: streams.Stopped.Load(),
 		DeliveryP50Ms: delivery.Quantile(0.5), DeliveryP99Ms: delivery.Quantile(0.99),
 		SlowClients: e.monitor.Slowest(), Handlers: e.callout.Activity(),
 	}

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -112,6 +114,34 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
+func TestVerdictsCountStreamsThatNeverTryAgain(t *testing.T) {
+	for _, c := range []struct {
+		name             string
+		sockets, streams int
+		mistake          flaw
+		flags, output    string
+	}{
+		{"a good green", 16, 4, flawless, " --canary 20", "accepted 20 connections"},
+		{"a canary with few streams", 16, 4, noStreams, " --canary 20", "rejects 4 of 4 streams"},
+		{"a plain rollout", 25, 25, noStreams, "", "rejects about 25 of 50 clients"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			twoGroups(t, c.sockets, c.mistake, func(o *operator) {
+				var running sync.WaitGroup
+				defer running.Wait()
+				ctx, cancel := context.WithCancel(o.t.Context())
+				defer cancel()
+				for range c.streams {
+					o.balancer.eventSource(ctx, &running, "topic=room:1")
+				}
+				o.wait(3)
+
+				o.finishes(o.begin(toGreen+c.flags, "green", nil), c.mistake == flawless, c.output)
+			})
+		})
+	}
+}
+
 func TestCanaryKeepsItsShareAcrossEdgesAndPlanners(t *testing.T) {
 	operate(t, 1, 2, func(o *operator) {
 		for range 6 {
@@ -217,9 +247,11 @@ func TestLostGreenDoesNotBlameTheLoadBalancer(t *testing.T) {
 	twoGroups(t, 100, flawless, func(o *operator) {
 		o.finishes(o.begin(toGreen, "green", nil), true, "")
 		o.crash(o.edgesOf("green")[0])
-		o.wait(5)
-		if out, _ := o.skein("rebalance", "status"); strings.Contains(out, "ignore the weights") {
-			o.fail("got %s", out)
+		for range 50 {
+			time.Sleep(100 * time.Millisecond) // virtual time
+			if out, _ := o.skein("rebalance", "status"); strings.Contains(out, "ignore the weights") {
+				o.fail("got %s", out)
+			}
 		}
 	})
 }

@@ -23,6 +23,7 @@ const (
 	shortIdle        flaw = "short idle timeout"
 	lowRate          flaw = "low rate"     // throttles visitors that talk
 	largeFrames      flaw = "large frames" // harms nobody
+	noStreams        flaw = "no streams"   // harms only EventSource
 
 	// These are faults of a build or of the network, which no option shows. They need the customers of a [shop].
 	garbledReplies flaw = "garbled replies"
@@ -56,6 +57,8 @@ func (f flaw) configure(cfg *edge.Config) reportedOptions {
 	case missingNamespace, brokenJoins:
 		cfg.Namespaces = []namespace.Namespace{{Topics: "feed:*", Join: namespace.JoinOpen, Push: namespace.PushRelay}}
 		cfg.Namespaces[0].SetDefaults()
+	case noStreams:
+		cfg.SSE = false
 	case smallFrames:
 		cfg.MaxFrameSize = 1 << 10
 	case shortIdle:

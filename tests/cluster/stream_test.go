@@ -21,12 +21,21 @@ type eventSource struct {
 	events   map[string]int   // counts by name
 	comments int
 	edge     string // address of the latest one
+	stopped  int    // the status after which it has given up, or 0
+}
+
+func (s *eventSource) runs() bool { return s.stopped == 0 }
+
+func (s *eventSource) stop(status int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopped = status
 }
 
 func (b *balancer) eventSource(ctx context.Context, running *sync.WaitGroup, query string) *eventSource {
 	s := &eventSource{numbers: map[string][]int{}, events: map[string]int{}}
 	running.Go(func() {
-		for id, retry := "", time.Second; ctx.Err() == nil; time.Sleep(retry) { // virtual time
+		for id, retry := "", time.Second; ctx.Err() == nil && s.is(s.runs); time.Sleep(retry) { // virtual time
 			conn, edge, err := b.dial(ctx, "10.9.9.9")
 			if err != nil {
 				continue
@@ -34,7 +43,7 @@ func (b *balancer) eventSource(ctx context.Context, running *sync.WaitGroup, que
 			stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 			fmt.Fprintf(conn, "GET /socket/sse?%s HTTP/1.1\r\nHost: skein\r\nAccept: text/event-stream\r\nLast-Event-ID: %s\r\n\r\n", query, id)
 			if response, err := http.ReadResponse(bufio.NewReader(conn), nil); err == nil && response.StatusCode != http.StatusOK {
-				b.fleet.t.Errorf("status %d stops EventSource", response.StatusCode)
+				s.stop(response.StatusCode)
 			} else if err == nil {
 				s.read(bufio.NewReader(response.Body), edge, &id, &retry)
 			}
@@ -94,6 +103,12 @@ func streaming(t *testing.T, edges, clients int, f func(c *fleet, sources []*eve
 			sources = append(sources, s)
 		}
 		f(c, sources)
+
+		for _, s := range sources {
+			if !s.is(s.runs) {
+				c.t.Errorf("status %d stops EventSource", s.stopped)
+			}
+		}
 	})
 }
 

@@ -13,6 +13,7 @@ const (
 // What clients need.
 const (
 	toConnect = "connect"
+	toStream  = "open_stream"
 	toStay    = "stay"
 	toJoin    = "join"
 	toKeep    = "keep_channels"

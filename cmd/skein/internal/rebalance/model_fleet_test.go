@@ -22,6 +22,7 @@ const (
 	halfRejected   fault = "half are rejected"
 	halfClosed     fault = "half are closed"
 	refusedOnce    fault = "one topic is refused, and never retried"
+	noStreams      fault = "streams are rejected"
 )
 
 // audience describes the clients of an application. Its fractions are shares of them.
@@ -35,6 +36,8 @@ type audience struct {
 	stale      float64 // cannot connect again, because their token has expired
 	refreshing float64 // fetch a new token after three rejections
 	denied     float64 // send a push that both groups deny
+	streaming  float64 // use EventSource, which reconnects in a hidden tab too, but never after a rejection
+	loggedOut  float64 // of these, are rejected by both groups
 
 	visit   float64 // mean seconds
 	bounces float64 // further visits of 5 s, per client and second
@@ -52,13 +55,16 @@ func drawAudience(r *rand.Rand) audience {
 	}
 }
 
+// staleRejections is more than a page can get in a canary.
+const staleRejections = 1000
+
 // page is one client.
 type page struct {
 	topics, forbidden int
 	leaves            float64 // the chance in each second
 	afterMove         int     // the rejections that it gets from any group after a move
 
-	hidden, denied, misbehaves, unlucky bool
+	hidden, denied, misbehaves, unlucky, streams bool
 
 	edge         *countingEdge // nil while it connects
 	since        int           // the second of its connection, or of its next attempt
@@ -71,6 +77,7 @@ type page struct {
 // countingEdge has the counters of a report.
 type countingEdge struct {
 	opened, moved, open, channels, joiners uint64
+	streams, stoppedStreams                uint64
 	sockets, joins, closed, pushers        map[string]uint64
 }
 
@@ -93,6 +100,7 @@ func (e *countingEdge) report(group string, second int) *fleetv1.Edge {
 		Activity: &fleetv1.Activity{
 			RejectedSockets: list(e.sockets), RejectedJoins: list(e.joins), RejectedJoiners: new(e.joiners),
 			Closed: list(e.closed), FailedPushes: list(e.pushers), FailedPushers: list(e.pushers),
+			AcceptedStreams: e.streams, StoppedStreams: e.stoppedStreams,
 		},
 	}
 }
@@ -120,6 +128,17 @@ type model struct {
 
 func (m *model) happens(chance float64) bool { return m.random.Float64() < chance }
 
+// drawStreams lets some of the clients use server-sent events. Most faults concern only sockets.
+func (m *model) drawStreams() {
+	switch m.fault {
+	case healthy:
+		m.streaming, m.loggedOut = anyOf(m.random, 0, 0, 0.3, 1), anyOf(m.random, 0, 0.1)
+	case noStreams:
+		m.streaming, m.loggedOut = anyOf(m.random, 0.3, 0.3, 1), anyOf(m.random, 0, 0.1)
+	default:
+	}
+}
+
 func (m *model) arrive(visit float64) *page {
 	p := &page{
 		topics: 2 + m.random.IntN(2), leaves: 1 / visit,
@@ -134,13 +153,27 @@ func (m *model) arrive(visit float64) *page {
 		p.forbidden = 1 + m.random.IntN(3)
 	}
 	if m.happens(m.stale) {
-		p.afterMove = 1000
+		p.afterMove = staleRejections
 	} else if m.happens(m.refreshing) {
 		p.afterMove = 3
+	}
+	if m.streaming > 0 && m.happens(m.streaming) {
+		m.useEventSource(p)
 	}
 
 	m.pages = append(m.pages, p)
 	return p
+}
+
+// useEventSource makes a page a stream. It ends when its token expires, so no move finds it with a token to refresh.
+func (m *model) useEventSource(p *page) {
+	p.streams, p.hidden, p.denied, p.forbidden, p.topics = true, false, false, 0, max(p.topics, 1)
+	if p.afterMove < staleRejections {
+		p.afterMove = 0
+	}
+	if m.happens(m.loggedOut) {
+		p.rejections, p.rejectedWith = 1, "token_missing"
+	}
 }
 
 // run returns the result of the canary, and its seconds.
@@ -152,11 +185,12 @@ func (m *model) run() (seconds int, failure error) {
 	}
 	for range m.strays {
 		p := m.arrive(forever)
-		p.rejections, p.rejectedWith, p.tries, p.since = 1000, "token_invalid", 9, m.random.IntN(5)
+		p.rejections, p.rejectedWith, p.tries, p.since = staleRejections, "token_invalid", 9, m.random.IntN(5)
+		p.streams = false
 	}
 	for range m.misbehaving {
 		p := m.arrive(forever)
-		p.misbehaves, p.hidden = true, false
+		p.misbehaves, p.hidden, p.streams = true, false, false
 	}
 
 	canary := &fleetv1.Canary{Id: 1, Clients: m.clients}
@@ -178,7 +212,7 @@ func (m *model) run() (seconds int, failure error) {
 func (m *model) snapshot(stored *fleetv1.Overrides) snapshot {
 	blue := m.blue.report("blue", m.second)
 	if m.oldBlue {
-		blue.Activity.RejectedJoiners = nil
+		blue.Activity.RejectedJoiners, blue.Activity.AcceptedStreams, blue.Activity.StoppedStreams = nil, 0, 0
 	}
 
 	status := &fleetv1.Status{Overrides: stored, Canary: &fleetv1.CanaryStatus{Id: 1, Moving: m.second <= movesEnd}}
@@ -225,9 +259,20 @@ func (m *model) connect(p *page) {
 		edge.sockets[p.rejectedWith]++
 	case edge == m.green && m.fault == halfRejected && p.unlucky:
 		edge.sockets["handler_refused"]++
+	case edge == m.green && m.fault == noStreams && p.streams:
+		edge.sockets["sse_request"]++
 	default:
 		p.edge, p.since, p.tries = edge, m.second, 0
 		edge.opened++
+		if p.streams {
+			edge.streams++
+		}
+		return
+	}
+
+	if p.streams {
+		edge.stoppedStreams++
+		p.gone = true
 		return
 	}
 

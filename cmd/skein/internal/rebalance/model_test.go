@@ -22,7 +22,7 @@ func TestModel(t *testing.T) {
 	}{
 		{healthy, 0, 1},
 		{garbledReplies, 70, 100}, {lostUser, 70, 100}, {cutSockets, 70, 100}, {deniedPushes, 70, 100},
-		{refusedOnce, 70, 100}, {halfRejected, 50, 100}, {halfClosed, 50, 100},
+		{refusedOnce, 70, 100}, {halfRejected, 50, 100}, {halfClosed, 50, 100}, {noStreams, 70, 100},
 	} {
 		t.Run(string(c.fault), func(t *testing.T) {
 			if percent := failingCanaries(t, c.fault); percent < c.least || percent > c.most {
@@ -46,6 +46,7 @@ func failingCanaries(t *testing.T, mistake fault) (percent float64) {
 			audience: drawAudience(random), random: random, fault: mistake,
 			clients: *modelClients, oldBlue: *modelOldBlue,
 		}
+		m.drawStreams()
 		took, err := m.run()
 		seconds += took
 		if err != nil {

@@ -16,6 +16,7 @@ const (
 	ofCloses      = "closes"      // connections that an edge has closed
 	ofLosses      = "losses"      // connections that have broken
 	ofPushes      = "pushes"
+	ofStreams     = "streams" // the part of the rejected connections and joins after which EventSource has given up
 )
 
 // otherPushes is the reason of the failed pushes that edges of 0.15.0 do not count.
@@ -27,6 +28,7 @@ type cause struct{ kind, reason string }
 // counters are those of some edges, for a period.
 type counters struct {
 	moved, accepted float64
+	streams         float64 // of server-sent events, among the accepted connections
 	failures        map[cause]float64
 
 	// The connections behind the failures of joins and pushes. Each counts once, however often it has failed.
@@ -39,7 +41,8 @@ func countersOf(e *fleetv1.Edge) counters {
 	a := e.GetActivity()
 	c := counters{
 		moved: float64(e.GetMoved()), accepted: float64(e.GetOpened()) - float64(e.GetOpenedForRejection()),
-		joiners: float64(a.GetRejectedJoiners()), failures: map[cause]float64{},
+		joiners: float64(a.GetRejectedJoiners()), streams: float64(a.GetAcceptedStreams()),
+		failures: map[cause]float64{{kind: ofStreams}: float64(a.GetStoppedStreams())},
 	}
 	add := func(kind string, counts ...*fleetv1.ReasonCount) {
 		for _, count := range counts {
@@ -74,6 +77,7 @@ func countersOf(e *fleetv1.Edge) counters {
 func (c *counters) add(factor float64, other counters) {
 	c.moved += factor * other.moved
 	c.accepted += factor * other.accepted
+	c.streams += factor * other.streams
 	c.joiners += factor * other.joiners
 	c.pushers += factor * other.pushers
 	c.otherPushers += factor * other.otherPushers

@@ -74,7 +74,7 @@ func (v *evidence) verdict(canary bool) verdict {
 	if canary {
 		keeps := newCheck(toKeep, v.dips.clients, v.dips.lost, v.dips.usual)
 		keeps.lenient = true
-		result.Checks = append(result.Checks, keeps)
+		result.Checks = append(result.Checks, keeps, j.streams())
 		result.Channels = whole(v.mostChannels - v.testChannels)
 		result.needsChannels, result.joinsAreUnknown = j.needsChannels(), j.source.lacksJoiners && j.joins().isBlind()
 	}
@@ -128,13 +128,28 @@ func (j judgement) connects() check {
 	}
 
 	earlier := j.earlier(ofConnections) / connectTries
-	outside := rejections/connectTries + earlier
+	stopped := min(j.stoppedStreams(), rejections)
+	outside := stopped + (rejections-stopped)/connectTries + earlier
 	if !j.isIdle() { // a client that has arrived was rejected only until it had fetched a new token
 		old := j.count(j.from)
 		gained := j.target.open - j.target.held
 		outside = min(outside, max(max(old.held, old.fresh.moved)-gained, 0)+earlier)
 	}
 	return newCheck(toConnect, j.target.open+outside, outside, 0)
+}
+
+// streams judges the clients of server-sent events by themselves, because each rejection loses one of them for good.
+func (j judgement) streams() check {
+	stopped := j.stoppedStreams()
+	c := newCheck(toStream, j.target.fresh.streams+stopped, stopped, 0)
+	c.lenient = true
+	return c
+}
+
+// stoppedStreams returns the streams that the old group would not have rejected. Their count has no reasons, so the
+// rejections, which have them, limit it.
+func (j judgement) stoppedStreams() float64 {
+	return min(j.excess(ofStreams), j.excess(ofConnections, ofJoins))
 }
 
 // stays compares the connections that have ended although their clients have not closed them. In a plain rollout, the
@@ -236,7 +251,7 @@ func (j judgement) excess(kinds ...string) (sum float64) {
 
 // counted returns the failures of the new group for a cause.
 func (j judgement) counted(why cause) float64 {
-	if why.kind == ofConnections {
+	if why.kind == ofConnections || why.kind == ofStreams {
 		return j.entry.failures[why]
 	}
 	return j.target.fresh.failures[why]
@@ -275,7 +290,8 @@ func (j judgement) failures() []failure {
 	all := []failure{}
 	byName := func(a, b cause) int { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.reason, b.reason)) }
 	for _, why := range slices.SortedFunc(maps.Keys(j.target.fresh.failures), byName) {
-		if count := whole(j.counted(why)); count > 0 {
+		hasReason := why.kind != ofStreams
+		if count := whole(j.counted(why)); count > 0 && hasReason {
 			all = append(all, failure{Kind: why.kind, Reason: why.reason, Count: count, Usual: whole(j.expected(why))})
 		}
 	}

@@ -13,6 +13,7 @@ func (v verdict) reason() string {
 	c := v.Checks[slices.IndexFunc(v.Checks, check.fails)]
 	text := map[string]string{
 		toConnect: "%s rejects about %d of %d clients",
+		toStream:  "%s rejects %d of %d streams of server-sent events, and EventSource does not try again",
 		toStay:    "%s closes or loses %d of %d connections",
 		toJoin:    "%s rejects the joins of %d of %d clients",
 		toKeep:    "%s does not keep the channels of about %d of %d clients, which have to join again",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/internal/sse"
 )
 
 // Stats are the counters of a server since its start.
@@ -31,6 +32,7 @@ type counters struct {
 	framesOut, bytesOut, writeCalls, stalled atomic.Int64
 	closed                                   [phx.ConnectionEndings]atomic.Int64
 	refused                                  [refusals]atomic.Int64
+	streamRequests                           sse.Counts
 }
 
 func (n *counters) stats() Stats {

@@ -129,6 +129,10 @@ func (s *Server) recordStray(c fiber.Ctx) {
 		return
 	}
 
+	if asksForEvents(c) && noRoute {
+		s.Streams().Stopped.Add(1)
+	}
+
 	var served []string
 	got := sentPath(c)
 	for _, m := range s.mounts {

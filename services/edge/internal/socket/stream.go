@@ -21,12 +21,15 @@ const streamSuffix = "/sse"
 // silent for 30 s or more.
 func (m *mount) heartbeat() time.Duration { return min(15*time.Second, m.config().IdleTimeout/3) }
 
+// Streams returns the results of the requests for server-sent events.
+func (s *Server) Streams() *sse.Counts { return &s.count.streamRequests }
+
 // serveStream returns the handler of requests for server-sent events. The HTTP server writes no
 // response: an engine takes the connection over, and its first frame has the status.
 func (s *Server) serveStream(m *mount) fiber.Handler {
 	return func(c fiber.Ctx) error {
 		head := &c.Request().Header
-		g, request := acceptedConnOf(c), sse.NewRequest(headers(head), head.IsHTTP11())
+		g, request := acceptedConnOf(c), sse.NewRequest(headers(head), head.IsHTTP11(), s.Streams())
 		no := s.checkStream(c, m, request)
 
 		c.RequestCtx().HijackSetNoResponse(true)

@@ -50,6 +50,11 @@ func startStreams(t *testing.T, e mode, opts socket.Options) (*server, chan *fee
 
 func requestStream(t *testing.T, s *server, headers string) (net.Conn, *http.Response) {
 	t.Helper()
+	return requestPath(t, s, "/socket/sse/?topic=a", headers)
+}
+
+func requestPath(t *testing.T, s *server, path, headers string) (net.Conn, *http.Response) {
+	t.Helper()
 	conn, err := net.Dial("tcp", s.addr)
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +64,7 @@ func requestStream(t *testing.T, s *server, headers string) (net.Conn, *http.Res
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(2 * timeout))
-	if _, err := io.WriteString(conn, "GET /socket/sse/?topic=a HTTP/1.1\r\nHost: skein\r\n"+headers+"\r\n"); err != nil {
+	if _, err := io.WriteString(conn, "GET "+path+" HTTP/1.1\r\nHost: skein\r\n"+headers+"\r\n"); err != nil {
 		t.Fatal(err)
 	}
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
@@ -158,6 +163,30 @@ func TestStreamsShareTheLimitsOfSockets(t *testing.T) {
 			wantBody(t, response, http.StatusServiceUnavailable, reason)
 			_, response = requestStream(t, s, eventSource)
 			wantBody(t, response, http.StatusOK, "retry: ", "event: skein:disconnected", reason)
+		}
+	})
+}
+
+func TestOnlyFinalRejectionsCountAsStoppedStreams(t *testing.T) {
+	onEngines(t, func(t *testing.T, e mode) {
+		const eventSource = "Accept: text/event-stream\r\n"
+		s, _ := startStreams(t, e, socket.Options{Addresses: perAddress(1)})
+		for _, c := range []struct {
+			name, path, headers string
+			stopped             uint64
+		}{
+			{"a stream", "/socket/sse?topic=a", eventSource, 0},
+			{"a temporary rejection", "/socket/sse?topic=a", eventSource, 0},
+			{"a scanner", "/socket/sse", "", 0},
+			{"an invalid request", "/socket/sse", eventSource, 1},
+			{"a missing mount", "/other/sse?topic=a", eventSource, 2},
+		} {
+			requestPath(t, s, c.path, c.headers)
+
+			accepted, stopped := s.Streams().Accepted.Load(), s.Streams().Stopped.Load()
+			if accepted != 1 || stopped != c.stopped {
+				t.Errorf("after %s: got %d accepted and %d stopped, want 1 and %d", c.name, accepted, stopped, c.stopped)
+			}
 		}
 	})
 }

@@ -27,7 +27,7 @@ func refusal(topic, response string) wsframe.Frame {
 func TestChunksDoNotChangeTheBody(t *testing.T) {
 	var bodies []string
 	for _, chunks := range []bool{false, true} {
-		s, w := requested(t, NewRequest(http.Header{}, chunks), "topic=a&topic=b")
+		s, w := requested(t, NewRequest(http.Header{}, chunks, new(Counts)), "topic=a&topic=b")
 		for _, topic := range []string{"a", "b"} { // the events after the first join are held
 			s.Send(joined(topic))
 			for i, size := range []int{0, 200, maxCopied, 5000, 70_000} {
@@ -69,7 +69,7 @@ func TestTheLatestIDOfARequestCounts(t *testing.T) {
 		{"last_event_id=" + at("1") + "&last_event_id=", "", 1},
 		{"last_event_id=" + at("1") + "&lastEventId=" + at("2"), at("3"), 3},
 	} {
-		r := NewRequest(http.Header{"Last-Event-Id": {c.header}}, true)
+		r := NewRequest(http.Header{"Last-Event-Id": {c.header}}, true, new(Counts))
 		requested(t, r, "topic=a&"+c.query)
 		if got, params := r.topics[0].at.Offset, r.encodeParams(false); got != c.want || !r.resumes || params != nil {
 			t.Errorf("%s with the header %q: offset %d, and joins get %s", c.query, c.header, got, params)
@@ -93,7 +93,7 @@ func TestATopicThatWasClosedDoesNotEndTheOthers(t *testing.T) {
 		{"another topic is forbidden", "topic=a&topic=b&last_event_id=", []wsframe.Frame{refusal("a", forbidden)}, http.StatusForbidden, nil},
 		{"no other topic", "topic=b&last_event_id=", []wsframe.Frame{refusal("b", forbidden)}, http.StatusForbidden, nil},
 	} {
-		s, w := requested(t, NewRequest(http.Header{}, true), c.query+id)
+		s, w := requested(t, NewRequest(http.Header{}, true, new(Counts)), c.query+id)
 		for _, reply := range c.replies {
 			s.Send(reply)
 		}
@@ -121,7 +121,7 @@ func TestOnlyLastingRejectionsStopEventSource(t *testing.T) {
 		`{"reason":"not your ticket"}`:                   `{"topic":"a"`,
 		`{"reason":"token expired"}`:                     `{"topic":"a"`,
 	} {
-		s, w := requested(t, NewRequest(eventSource, true), "topic=a")
+		s, w := requested(t, NewRequest(eventSource, true, new(Counts)), "topic=a")
 		s.Send(refusal("a", response))
 		status, body := w.response(t)
 		if !strings.HasPrefix(body, want) || (status == http.StatusOK) != strings.HasPrefix(want, "retry") {
@@ -129,7 +129,7 @@ func TestOnlyLastingRejectionsStopEventSource(t *testing.T) {
 		}
 	}
 	for status, want := range map[int]int{401: 401, 403: 403, 404: 404, 408: 200, 429: 200, 500: 200, 502: 200, 503: 200} {
-		w := wire{frames: [][]byte{NewRequest(eventSource, true).Refuse(backoff.Refusal{Status: status})}}
+		w := wire{frames: [][]byte{NewRequest(eventSource, true, new(Counts)).Refuse(backoff.Refusal{Status: status})}}
 		got, body := w.response(t)
 		if got != want {
 			t.Errorf("the status %d of a connect handler becomes %d with %s", status, got, body)
@@ -162,7 +162,7 @@ func TestRequestsWithoutAnOrigin(t *testing.T) {
 		header, _ := url.ParseQuery(headers)
 		hello := &transport.Request{URL: &url.URL{Host: "app.test"}, Params: url.Values{"topic": {"a"}}}
 		got := "accepted"
-		if NewRequest(http.Header(header), true).Parse(http.MethodGet, hello).Body == transport.ReasonOrigin {
+		if NewRequest(http.Header(header), true, new(Counts)).Parse(http.MethodGet, hello).Body == transport.ReasonOrigin {
 			got = "rejected"
 		} else if hello.HasOrigin {
 			got = hello.Origin

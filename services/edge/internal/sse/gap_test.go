@@ -38,7 +38,7 @@ func TestStreamJoinsAgainAfterAGap(t *testing.T) {
 	} {
 		t.Run(replies, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
-				s, w := requested(t, NewRequest(http.Header{}, true), "topic=a&user=ada")
+				s, w := requested(t, NewRequest(http.Header{}, true, new(Counts)), "topic=a&user=ada")
 				s.Send(joined("a"))
 				session := &joinCounter{}
 				s.Attach(session)
@@ -69,7 +69,7 @@ func TestStreamJoinsAgainAfterAGap(t *testing.T) {
 }
 
 func TestGapNamesTheDelayOfItsRefetch(t *testing.T) {
-	s, w := requested(t, NewRequest(http.Header{"Last-Event-Id": {"-"}}, true), "topic=a&topic=b")
+	s, w := requested(t, NewRequest(http.Header{"Last-Event-Id": {"-"}}, true, new(Counts)), "topic=a&topic=b")
 	reply, _ := phx.Stream.Reply(phx.Reply{
 		JoinRef: `"1"`, Ref: `"1"`, Topic: `"a"`, Status: phx.StatusOK,
 		Response: []byte(`{"n":1,"_skein":{"refetch_after_ms":700}}`),

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -38,6 +39,13 @@ const (
 	retryAfterRefusal = 10 * time.Second
 )
 
+// Counts has the results of the requests for streams. A canary compares them, because it learns from nothing else
+// that a client has given up.
+type Counts struct {
+	Accepted atomic.Uint64
+	Stopped  atomic.Uint64 // requests of EventSource that got an error status
+}
+
 // Request is a request for a stream, until it has a response.
 type Request struct {
 	topics  topics
@@ -46,14 +54,15 @@ type Request struct {
 	id      []byte // of a client that reconnects, as from [topics.appendID]; nil for none
 	headers http.Header
 	framing framing
+	counts  *Counts
 
 	identifies bool // the client wants the reason of a rejection, which EventSource hides
 }
 
 // NewRequest returns a request that can only be refused until [Request.Parse] accepts it.
 // chunks says whether the client speaks HTTP/1.1.
-func NewRequest(headers http.Header, chunks bool) *Request {
-	return &Request{headers: headers, framing: framing{chunks}}
+func NewRequest(headers http.Header, chunks bool, counts *Counts) *Request {
+	return &Request{headers: headers, framing: framing{chunks}, counts: counts}
 }
 
 // Parse reads the topics and their cursors. It returns the response if no stream follows.
@@ -196,6 +205,10 @@ func (r *Request) refuse(refusal backoff.Refusal, name phx.Term) []byte {
 		return r.shortStream(notice(name, eventRefused, because(cmp.Or(reason, "rejected"))), retryAfterRefusal)
 	}
 
+	if acceptsStream(r.headers) {
+		r.counts.Stopped.Add(1)
+	}
+
 	body := fmt.Appendf(nil, `{"topic":%s,%s`+"\n", name, backoff.Reason(cmp.Or(reason, "rejected"), refusal.RetryAfter)[1:])
 	h.Set("Content-Type", "application/json")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
@@ -221,6 +234,8 @@ func (r *Request) shortStream(event []byte, wait time.Duration) []byte {
 
 // accept returns the start of a stream.
 func (r *Request) accept() []byte {
+	r.counts.Accepted.Add(1)
+
 	h := r.streamHeader()
 	if r.framing.chunked {
 		h.Set("Transfer-Encoding", "chunked")

@@ -69,7 +69,7 @@ func (w *wire) response(t *testing.T) (status int, body string) {
 // opened returns a stream of the topics a and b, of which only a is joined.
 func opened(t *testing.T) (*Stream, *wire) {
 	t.Helper()
-	s, w := requested(t, NewRequest(http.Header{}, true), "topic=a&topic=b")
+	s, w := requested(t, NewRequest(http.Header{}, true, new(Counts)), "topic=a&topic=b")
 	s.Send(joined("a"))
 	return s, w
 }
@@ -238,7 +238,7 @@ func FuzzRequest(f *testing.F) {
 	harmless := regexp.MustCompile(`\Aid: [-0-9a-z:,]+\n\n\z`)
 	f.Fuzz(func(t *testing.T, query, id string) {
 		params, err := transport.ParseParams(query)
-		r := NewRequest(http.Header{"Last-Event-Id": {id}}, true)
+		r := NewRequest(http.Header{"Last-Event-Id": {id}}, true, new(Counts))
 		if err != nil || r.Parse(http.MethodGet, &transport.Request{Params: params}).Status != 0 {
 			return
 		}

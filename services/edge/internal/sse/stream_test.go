@@ -26,7 +26,7 @@ func (c *calls) SendBoth(first, last wsframe.Frame) {
 
 // The connection can release a waiting value between any two calls.
 func TestOneCallSendsAnEventWithItsID(t *testing.T) {
-	request, conn := NewRequest(http.Header{}, false), &calls{}
+	request, conn := NewRequest(http.Header{}, false, new(Counts)), &calls{}
 	if no := request.Parse(http.MethodGet, &transport.Request{Params: url.Values{"topic": {"a"}}}); no.Status != 0 {
 		t.Fatal(no)
 	}

@@ -389,8 +389,9 @@ type Configuration struct {
 	Sources *Sources `protobuf:"bytes,8,opt,name=sources,proto3" json:"sources,omitempty"`
 	// Fixed has such digests of the options that need a restart.
 	Fixed map[string]string `protobuf:"bytes,9,rep,name=fixed,proto3" json:"fixed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Values has the value of each option, by the keys of rules and fixed. A secret that is set, and
-	// the user and the query of a URL, are replaced by "(secret)". Release 0.15.0 reports no values.
+	// Values has the value of each option, by the keys of rules and fixed. "(secret)" replaces a secret
+	// that is set, the name of a file of secrets, and the user, the path and the query of a URL. Release
+	// 0.15.0 reports no values.
 	Values        map[string]string `protobuf:"bytes,10,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

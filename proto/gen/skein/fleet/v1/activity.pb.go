@@ -106,21 +106,28 @@ type Activity struct {
 	RejectedSockets []*ReasonCount `protobuf:"bytes,7,rep,name=rejected_sockets,json=rejectedSockets,proto3" json:"rejected_sockets,omitempty"`
 	// JoinRejections counts the joins that a rule or a handler rejected, in the same way.
 	JoinRejections []*ReasonCount `protobuf:"bytes,8,rep,name=join_rejections,json=joinRejections,proto3" json:"join_rejections,omitempty"`
-	// FailedPushes counts the pushes that a rule or a limit of the edge has rejected since it started,
-	// as "push_denied" and "overloaded". "rate_limited" counts the seconds for which it has paused
-	// clients instead.
+	// FailedPushes counts the pushes that have failed since the edge started: "push_denied" by a rule,
+	// "overloaded" by a limit, and "push_failed" for any other reason, such as a handler's rejection.
+	// Release 0.15.0 does not count the last kind. "rate_limited" counts the seconds for which the edge
+	// has paused clients instead.
 	FailedPushes []*ReasonCount `protobuf:"bytes,9,rep,name=failed_pushes,json=failedPushes,proto3" json:"failed_pushes,omitempty"`
 	// RefusedConnections counts the connections that the edge has closed before their request, by the
 	// reason in its log, such as "full".
 	RefusedConnections []*ReasonCount `protobuf:"bytes,10,rep,name=refused_connections,json=refusedConnections,proto3" json:"refused_connections,omitempty"`
-	// FailedPushers counts the connections behind failed_pushes, each once for a reason.
+	// FailedPushers counts the connections behind failed_pushes, each once for a reason. A connection
+	// stops counting as "push_failed" when a later push to that topic works, so that number can fall.
 	FailedPushers []*ReasonCount `protobuf:"bytes,11,rep,name=failed_pushers,json=failedPushers,proto3" json:"failed_pushers,omitempty"`
 	// RejectedJoiners counts the connections behind rejected_joins, each once. A connection no longer
 	// counts when it has joined the rejected topic after all, so the number can fall. Release 0.15.0
 	// does not report it.
 	RejectedJoiners *uint64 `protobuf:"varint,12,opt,name=rejected_joiners,json=rejectedJoiners,proto3,oneof" json:"rejected_joiners,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// AcceptedStreams counts the streams of server-sent events that have begun since the edge started.
+	AcceptedStreams uint64 `protobuf:"varint,13,opt,name=accepted_streams,json=acceptedStreams,proto3" json:"accepted_streams,omitempty"`
+	// StoppedStreams counts the requests of EventSource that got an error status instead, after which
+	// it never tries again. Release 0.15.0 reports neither number.
+	StoppedStreams uint64 `protobuf:"varint,14,opt,name=stopped_streams,json=stoppedStreams,proto3" json:"stopped_streams,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Activity) Reset() {
@@ -233,6 +240,20 @@ func (x *Activity) GetFailedPushers() []*ReasonCount {
 func (x *Activity) GetRejectedJoiners() uint64 {
 	if x != nil && x.RejectedJoiners != nil {
 		return *x.RejectedJoiners
+	}
+	return 0
+}
+
+func (x *Activity) GetAcceptedStreams() uint64 {
+	if x != nil {
+		return x.AcceptedStreams
+	}
+	return 0
+}
+
+func (x *Activity) GetStoppedStreams() uint64 {
+	if x != nil {
+		return x.StoppedStreams
 	}
 	return 0
 }
@@ -904,7 +925,7 @@ var File_skein_fleet_v1_activity_proto protoreflect.FileDescriptor
 
 const file_skein_fleet_v1_activity_proto_rawDesc = "" +
 	"\n" +
-	"\x1dskein/fleet/v1/activity.proto\x12\x0eskein.fleet.v1\"\xf3\x05\n" +
+	"\x1dskein/fleet/v1/activity.proto\x12\x0eskein.fleet.v1\"\xc7\x06\n" +
 	"\bActivity\x123\n" +
 	"\x06closed\x18\x01 \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\x06closed\x12B\n" +
 	"\x0erejected_joins\x18\x02 \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\rrejectedJoins\x12&\n" +
@@ -918,7 +939,9 @@ const file_skein_fleet_v1_activity_proto_rawDesc = "" +
 	"\x13refused_connections\x18\n" +
 	" \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\x12refusedConnections\x12B\n" +
 	"\x0efailed_pushers\x18\v \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\rfailedPushers\x12.\n" +
-	"\x10rejected_joiners\x18\f \x01(\x04H\x00R\x0frejectedJoiners\x88\x01\x01B\x13\n" +
+	"\x10rejected_joiners\x18\f \x01(\x04H\x00R\x0frejectedJoiners\x88\x01\x01\x12)\n" +
+	"\x10accepted_streams\x18\r \x01(\x04R\x0facceptedStreams\x12'\n" +
+	"\x0fstopped_streams\x18\x0e \x01(\x04R\x0estoppedStreamsB\x13\n" +
 	"\x11_rejected_joiners\";\n" +
 	"\vReasonCount\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
