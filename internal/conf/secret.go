@@ -2,7 +2,6 @@ package conf
 
 import (
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -12,57 +11,8 @@ import (
 // hidden stands for a secret in all output.
 const hidden = "(secret)"
 
-var (
-	// People do not escape their passwords, so a password ends at the last @. A user without
-	// a password is usually a token.
-	urlPassword  = regexp.MustCompile(`(?s)://(?:[^/:]*:(.+)|([^/].*[^/]))@`)
-	urlParameter = regexp.MustCompile(`(?i)[?&][\w.-]*(?:pass|pwd|secret|token|key|sig|auth|credential|code|jwt)[\w.-]*=([^&]+)`)
-	// Without a name, a parameter is probably the rest of a secret that contains &.
-	namelessParameter = regexp.MustCompile(`&([^&=]+(?:&[^&=]*)*)$`)
-	// Only in quotes can a URL have spaces.
-	urlInText = regexp.MustCompile(`"[\w+.:-]+://(?:[^"\\\n]|\\.)*"|://\S+`)
-	// A URL with a missing or mistyped scheme.
-	barePassword = regexp.MustCompile(`(?s)^([^:]*:).+@`)
-)
-
-// Redact returns a URL without its password, and without the values of parameters such as
-// token. The URL does not have to be valid. Other text is returned unchanged.
-func Redact(url string) string {
-	if !strings.Contains(url, "://") {
-		return url
-	}
-
-	secret := make([]bool, len(url)) // the matches overlap if a secret contains @ or ?
-	matches := urlParameter.FindAllStringSubmatchIndex(url, -1)
-	if matches != nil {
-		matches = append(matches, namelessParameter.FindAllStringSubmatchIndex(url, 1)...)
-	}
-	for _, match := range append(matches, urlPassword.FindAllStringSubmatchIndex(url, 1)...) {
-		for group := range slices.Chunk(match[2:], 2) {
-			for i := group[0]; i < group[1]; i++ {
-				secret[i] = true
-			}
-		}
-	}
-
-	var shown strings.Builder
-	for i := range secret {
-		if !secret[i] {
-			shown.WriteByte(url[i])
-		} else if !secret[i-1] {
-			shown.WriteString(hidden)
-		}
-	}
-	return shown.String()
-}
-
-// RedactText applies [Redact] to each URL in a message.
-func RedactText(message string) string {
-	return urlInText.ReplaceAllStringFunc(message, func(found string) string {
-		url := strings.TrimRight(found, `":`)
-		return Redact(url) + found[len(url):]
-	})
-}
+// barePassword matches a URL with a missing or mistyped scheme.
+var barePassword = regexp.MustCompile(`(?s)^([^:]*:).+@`)
 
 // unknownKey returns the printable form of a key in a file. Without a space after its colon, it includes the value.
 func unknownKey(key string, resemblesOption bool) string {

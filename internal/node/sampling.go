@@ -25,7 +25,7 @@ func (n *Node) Sampling() *adminv1.Sampling {
 }
 
 // SetSampling changes which messages begin a trace as the operator by requests, and logs
-// that. It can wait up to 2 s for the collector, so that the findings then say whether spans are lost.
+// that.
 func (n *Node) SetSampling(ctx context.Context, req *adminv1.SetSamplingRequest, by string) (*adminv1.Sampling, error) {
 	d, err := CheckSampling(req)
 	if err != nil {
@@ -43,7 +43,6 @@ func (n *Node) SetSampling(ctx context.Context, req *adminv1.SetSamplingRequest,
 		return nil, err
 	}
 	log.WarnContext(ctx, "sampling of topics changed", "ratio", req.GetRatio(), "for", d.String())
-	n.telemetry.CheckCollector(ctx) // the operator is about to look for traces
 	return n.Sampling(), nil
 }
 

@@ -15,7 +15,6 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
-	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -26,40 +25,19 @@ import (
 // The exporters of the SDK read the variables for headers, certificates, compression and timeouts. Those for
 // gRPC do not look for a TXT record with a service config: without public DNS, that delays the first export by 20 s.
 
-func newSpanExporter(ctx context.Context, to target, retry bool) (sdktrace.SpanExporter, error) {
-	e, err := otlptrace.New(ctx, newSpanClient(to, retry))
+func newSpanExporter(ctx context.Context, to target) (sdktrace.SpanExporter, error) {
+	e, err := otlptrace.New(ctx, newSpanClient(to))
 	if err != nil {
 		return nil, fmt.Errorf("traces to %s: %w", conf.Redact(to.url), err)
 	}
 	return e, nil
 }
 
-func newSpanClient(to target, retry bool) otlptrace.Client {
+func newSpanClient(to target) otlptrace.Client {
 	if to.http {
-		return newHTTPClient(to, retry)
+		return newHTTPClient(to)
 	}
-	return otlptracegrpc.NewClient(spansOverGRPC(to, retry)...)
-}
-
-// probeSpans makes an empty export without retries. It uses a new connection, because an old one repeats its last error
-// for a while.
-func (t target) probeSpans(ctx context.Context) error {
-	client := newSpanClient(t, false)
-	if err := client.Start(ctx); err != nil {
-		return err
-	}
-	defer client.Stop(context.WithoutCancel(ctx)) //nolint:errcheck // the export is complete
-	return client.UploadTraces(ctx, nil)
-}
-
-// probeMetrics is like [target.probeSpans].
-func (t target) probeMetrics(ctx context.Context) error {
-	e, err := newMetricExporter(ctx, t, false)
-	if err != nil {
-		return err
-	}
-	defer e.Shutdown(context.WithoutCancel(ctx)) //nolint:errcheck // the export is complete
-	return e.Export(ctx, &metricdata.ResourceMetrics{Resource: resource.Empty()})
+	return otlptracegrpc.NewClient(spansOverGRPC(to)...)
 }
 
 // dialOptions shorten the pause between two connection attempts, which would grow to two minutes. Exports would fail
@@ -70,37 +48,31 @@ func dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithDisableServiceConfig(), grpc.WithConnectParams(retries)}
 }
 
-func spansOverHTTP(to target, retry bool) []otlptracehttp.Option {
+func spansOverHTTP(to target) []otlptracehttp.Option {
 	options := []otlptracehttp.Option{
 		otlptracehttp.WithEndpointURL(to.url), otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf),
 	}
 	if to.plaintext() {
 		options = append(options, otlptracehttp.WithTLSClientConfig(nil)) // the SDK rejects certificates here
 	}
-	if !retry {
-		options = append(options, otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
-	}
 	return options
 }
 
-func spansOverGRPC(to target, retry bool) []otlptracegrpc.Option {
+func spansOverGRPC(to target) []otlptracegrpc.Option {
 	options := []otlptracegrpc.Option{otlptracegrpc.WithDialOption(dialOptions()...)}
 	if to.unix() {
 		options = append(options, otlptracegrpc.WithEndpoint(to.url), otlptracegrpc.WithInsecure())
 	} else {
 		options = append(options, otlptracegrpc.WithEndpointURL(to.url))
 	}
-	if !retry {
-		options = append(options, otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{}))
-	}
 	return options
 }
 
-func newMetricExporter(ctx context.Context, to target, retry bool) (e sdkmetric.Exporter, err error) {
+func newMetricExporter(ctx context.Context, to target) (e sdkmetric.Exporter, err error) {
 	if to.http {
-		e, err = otlpmetrichttp.New(ctx, metricsOverHTTP(to, retry)...)
+		e, err = otlpmetrichttp.New(ctx, metricsOverHTTP(to)...)
 	} else {
-		e, err = otlpmetricgrpc.New(ctx, metricsOverGRPC(to, retry)...)
+		e, err = otlpmetricgrpc.New(ctx, metricsOverGRPC(to)...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("metrics to %s: %w", conf.Redact(to.url), err)
@@ -108,26 +80,20 @@ func newMetricExporter(ctx context.Context, to target, retry bool) (e sdkmetric.
 	return e, nil
 }
 
-func metricsOverHTTP(to target, retry bool) []otlpmetrichttp.Option {
+func metricsOverHTTP(to target) []otlpmetrichttp.Option {
 	options := []otlpmetrichttp.Option{otlpmetrichttp.WithEndpointURL(to.url)}
 	if to.plaintext() {
 		options = append(options, otlpmetrichttp.WithTLSClientConfig(nil)) // the SDK rejects certificates here
 	}
-	if !retry {
-		options = append(options, otlpmetrichttp.WithRetry(otlpmetrichttp.RetryConfig{}))
-	}
 	return options
 }
 
-func metricsOverGRPC(to target, retry bool) []otlpmetricgrpc.Option {
+func metricsOverGRPC(to target) []otlpmetricgrpc.Option {
 	options := []otlpmetricgrpc.Option{otlpmetricgrpc.WithDialOption(dialOptions()...)}
 	if to.unix() {
 		options = append(options, otlpmetricgrpc.WithEndpoint(to.url), otlpmetricgrpc.WithInsecure())
 	} else {
 		options = append(options, otlpmetricgrpc.WithEndpointURL(to.url))
-	}
-	if !retry {
-		options = append(options, otlpmetricgrpc.WithRetry(otlpmetricgrpc.RetryConfig{}))
 	}
 	return options
 }
@@ -152,25 +118,21 @@ func rejectedItems(err error) (n int, partly bool) {
 
 // metricExporter logs errors with a remedy, which the SDK's global handler does not know.
 type metricExporter struct {
-	sdkmetric.Exporter // for the temporality and the aggregation
+	sdkmetric.Exporter
 
-	to       *collector[sdkmetric.Exporter]
-	optional *optional
-	log      *slog.Logger
+	to  *collector
+	log *slog.Logger
 }
 
 // Export implements [sdkmetric.Exporter].
 func (e metricExporter) Export(ctx context.Context, data *metricdata.ResourceMetrics) error {
-	if e.optional.absent() {
+	if e.to.optional.absent() {
 		return nil
 	}
 
-	err := e.to.send(ctx, func(ctx context.Context, to sdkmetric.Exporter) error { return to.Export(ctx, data) })
+	err := e.to.send(ctx, func(ctx context.Context) error { return e.Exporter.Export(ctx, data) })
 	if err != nil {
 		e.log.WarnContext(ctx, "metrics were not exported, set OTEL_METRICS_EXPORTER=none if the collector takes only traces", "error", err)
 	}
 	return nil
 }
-
-// Shutdown implements [sdkmetric.Exporter].
-func (e metricExporter) Shutdown(ctx context.Context) error { return e.to.close(ctx) }

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -95,7 +93,7 @@ func findingsOf(tel *Telemetry) (text string) {
 	return text
 }
 
-func TestACollectorIsCheckedWithoutAnySpan(t *testing.T) {
+func TestAFailedExportIsAFindingWithoutSecrets(t *testing.T) {
 	web, secure, closed := httptest.NewServer(website()), httptest.NewTLSServer(website()), httptest.NewServer(nil)
 	defer web.Close()
 	defer secure.Close()
@@ -105,33 +103,37 @@ func TestACollectorIsCheckedWithoutAnySpan(t *testing.T) {
 	for variables, want := range map[string][]string{
 		overHTTP + web.URL:                    nil,
 		overHTTP + web.URL + "/express":       nil,
-		overHTTP + web.URL + "/strict":        nil,
 		"_ENDPOINT=http://" + rpc:             nil,
 		"_ENDPOINT=http://c.invalid#optional": nil,
 
-		overHTTP + closed.URL:             {"connection refused"},
-		"_ENDPOINT=" + closed.URL:         {"connection refused"},
-		overHTTP + web.URL + "/v1/traces": {"404 Not Found", "Remove /v1/traces"},
-		overHTTP + web.URL + "/other":     {"404 Not Found", "check its port and path"},
-		overHTTP + web.URL + "/page":      {"web page", "user interface"},
-		overHTTP + web.URL + "/login":     {"redirects", "login"},
-		overHTTP + web.URL + "/proxy":     {"502 Bad Gateway"},
-		overHTTP + web.URL + "/picky":     {"too old", "rejects some"},
-		"_ENDPOINT=" + web.URL:            {"PROTOCOL=http/protobuf"},
-		overHTTP + "http://" + rpc:        {"PROTOCOL=grpc"},
-		"_ENDPOINT=" + rpc:                {"TLS handshake", "with http://"},
-		overHTTP + secure.URL:             {"unknown authority", "OTEL_EXPORTER_OTLP_CERTIFICATE"},
+		overHTTP + closed.URL:          {"connection refused"},
+		overHTTP + web.URL + "/strict": {"no spans"},
+		overHTTP + web.URL + "/other":  {"404 Not Found"},
+		overHTTP + web.URL + "/page":   {"web page"},
+		overHTTP + web.URL + "/login":  {"redirects"},
+		overHTTP + web.URL + "/picky":  {"too old"},
+		overHTTP + secure.URL:          {"unknown authority"},
+
+		// The exporters retry these until their time has run out.
+		"_TIMEOUT=1000 _ENDPOINT=" + closed.URL:          {"connection refused"},
+		"_TIMEOUT=1000 " + overHTTP + web.URL + "/proxy": {"502 Bad Gateway"},
 
 		"_ENDPOINT=http://" + serveGRPC(t, picky{}):                                        {"too old"},
-		overHTTP + strings.Replace(secure.URL, "https", "http", 1):                         {"https://"},
-		"_HEADERS=key=SECRET _ENDPOINT=http://" + rpc:                                      {"key (secret)", "_HEADERS"},
+		overHTTP + strings.Replace(secure.URL, "https", "http", 1):                         {"HTTPS server"},
+		"_HEADERS=key=SECRET _ENDPOINT=http://" + rpc:                                      {"key (secret)"},
 		"_HEADERS=authorization=Bearer%20SECRET " + overHTTP + web.URL + "/guarded":        {"401", "Bearer (secret)"},
 		"_HEADERS=authorization=Basic%20" + login + " " + overHTTP + web.URL + "/guarded":  {"(secret) (secret)"},
 		overHTTP + strings.Replace(web.URL, "//", "//me:SECRET@", 1) + "/guarded?k=SECRET": {"401"},
 	} {
 		var log testkit.Log
 		tel := newWithVariables(t, variables, &log)
-		tel.spanStatus.check(t.Context(), time.Minute)
+		_, span := tel.TracerProvider().Tracer("test").Start(sampled(), "call")
+		span.End()
+		exportSpans(t, tel)
+		if lost := tel.spans.failed.Load() + tel.spans.rejected.Load(); (lost == 1) != (want != nil) {
+			t.Errorf("%s: %d spans count as lost, want one: %t", variables, lost, want != nil)
+		}
+
 		got := findingsOf(tel)
 		if strings.HasPrefix(got, "spans-lost") != (want != nil) || len(got) > 1000 || strings.Count(got, "\n") > 1 {
 			t.Errorf("%s: got %q, want one short finding with %q", variables, got, want)
@@ -147,23 +149,11 @@ func TestACollectorIsCheckedWithoutAnySpan(t *testing.T) {
 	}
 }
 
-func TestSpansToAWebPageAreCountedAsLost(t *testing.T) {
-	web := httptest.NewServer(website())
-	defer web.Close()
-	tel := newWithVariables(t, "_ENDPOINT="+web.URL+"/page", io.Discard)
-	_, span := tel.TracerProvider().Tracer("test").Start(sampled(), "call")
-	span.End()
-	exportSpans(t, tel)
-	if got := findingsOf(tel); tel.losses.total(exportFailed) != 1 || !strings.Contains(got, "web page") {
-		t.Errorf("%d spans are lost, and the findings are %q; want 1 and the page", tel.losses.total(exportFailed), got)
-	}
-}
-
 func TestHTTPUsesTheCertificatesOfTheVariables(t *testing.T) {
 	files := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "collector"})
 	const format = "_CERTIFICATE=%s _TRACES_CERTIFICATE=%s _CLIENT_CERTIFICATE=%s _CLIENT_KEY=%s _TIMEOUT=70"
 	setVariables(t, fmt.Sprintf(format, filepath.Join(t.TempDir(), "missing"), files.CA, files.Cert, files.Key))
-	c := newHTTPClient(target{"https://collector", true}, true)
+	c := newHTTPClient(target{"https://collector", true})
 	if config := c.transport.TLSClientConfig; config.RootCAs == nil || len(config.Certificates) != 1 {
 		t.Errorf("got the CAs %v and %d certificates, want one of each", config.RootCAs, len(config.Certificates))
 	}
@@ -186,128 +176,30 @@ func TestLostMetricsAreANoteIfTheyWereMeant(t *testing.T) {
 		if err := tel.meters.(*sdkmetric.MeterProvider).ForceFlush(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		tel.metricStatus.check(t.Context(), time.Minute)
 		if got := findingsOf(tel); strings.Contains(got, "telemetry-incomplete") != noted || !noted && got != "" {
 			t.Errorf("%s: got %q, want a note: %t", variables, got, noted)
 		}
 	}
 }
 
-func TestAProblemEndsWithItsCause(t *testing.T) {
+func TestAFailedExportIsReportedUntilOneSucceeds(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		var down atomic.Bool
-		var probes atomic.Int64
-		s := newExportStatus(traces, target{}, func(context.Context) error {
-			probes.Add(1)
-			if down.Load() {
-				return errors.New("refused")
-			}
-			return nil
-		}, slog.New(slog.DiscardHandler))
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go s.watch(ctx)
-		expect := func(after time.Duration, want string) {
-			t.Helper()
-			time.Sleep(after) // virtual time
-			if got := fmt.Sprint(s.problem()); got != want {
-				t.Errorf("the problem is %s, want %s", got, want)
-			}
-		}
-		expect(time.Second, "<nil>")
-		down.Store(true)
-		expect(idleInterval, "refused")
-		s.record(errors.New("timeout"))
-		probes.Store(0)
-		expect(time.Hour, "refused")
-		if n := probes.Load(); n > 1200 {
-			t.Errorf("%d probes in an hour, want at most one in 3 s", n)
-		}
-		s.record(errors.New("timeout"))
-		down.Store(false)
-		expect(5*time.Second, "<nil>")
-
-		s.record(errors.New("too large"))
-		expect(lossTime-time.Second, "too large")
-		expect(time.Second, "<nil>")
-		s.record(errors.New("too large"))
-		s.record(nil)
-		expect(time.Minute, "<nil>")
-
-		s.record(nil)
-		probes.Store(0)
-		for range 100 {
-			s.record(nil)
-			expect(5*time.Second, "<nil>")
-		}
-		if n := probes.Load(); n > 0 {
-			t.Errorf("%d probes between successful exports, want none", n)
-		}
-	})
-}
-
-func TestACollectorIsNotProbedWhileTracingIsOff(t *testing.T) {
-	var requests atomic.Int64
-	onlyMetrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		requests.Add(1)
-		http.NotFound(w, r)
-	}))
-	defer onlyMetrics.Close()
-	for sampler, tracesTopics := range map[string]bool{
-		"always_off": false, "traceidratio TRACES_SAMPLER_ARG=0": false, "parentbased_always_off": true,
-	} {
-		tel := newWithVariables(t, "_ENDPOINT="+onlyMetrics.URL+"/prom TRACES_SAMPLER="+sampler, io.Discard)
-		expect := func(when string, want bool) {
-			t.Helper()
-			requests.Store(0)
-			tel.spanStatus.check(t.Context(), time.Minute)
-			if got := findingsOf(tel); (got != "") != want || (requests.Load() > 0) != want {
-				t.Errorf("%s, %s: got %d probes and %q, want any: %t", sampler, when, requests.Load(), got, want)
-			}
-		}
-		expect("at the start", false)
-		if err := tel.Sampling.Set("room:a", 1, time.Hour); err != nil {
-			t.Fatal(err)
-		}
-		expect("with a ratio for a topic", tracesTopics)
-		tel.Sampling.Reset("room:a")
-		expect("after its end", false)
-	}
-}
-
-func TestTheCollectorOfContinuedTracesIsProbedForAWhile(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
+		c := newCollector(t.Context(), traces, target{})
 		refused := errors.New("refused")
-		s := newExportStatus(traces, target{}, func(context.Context) error { return refused }, Nop().Log)
-		s.sampling = &Sampling{}
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go s.watch(ctx)
-		s.record(refused)
-		time.Sleep(usedTime - time.Second) // virtual time
-		during := s.problem()
-		time.Sleep(idleInterval) // virtual time
-		if after := s.problem(); during == nil || after != nil {
-			t.Errorf("got %v and then %v, want a problem and then none", during, after)
-		}
-	})
-}
-
-func TestAnOperatorDoesNotWaitForASilentCollector(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		tel, began := Nop(), time.Now()
-		silent := func(ctx context.Context) error {
-			<-ctx.Done()
-			return ctx.Err()
-		}
-		tel.spanStatus = newExportStatus(traces, target{url: "http://c:4317"}, silent, tel.Log)
-		tel.CheckCollector(t.Context())
-		if got := findingsOf(tel); time.Since(began) != operatorTime || got != "" {
-			t.Errorf("got %q after %v, want no verdict on a collector that may only be distant", got, time.Since(began))
-		}
-		tel.spanStatus.check(t.Context(), probeTime)
-		if got := findingsOf(tel); !strings.Contains(got, "no response within 10s") {
-			t.Errorf("got %q after a full probe, want its timeout", got)
+		for _, step := range []struct {
+			result error
+			after  time.Duration
+			want   error
+		}{
+			{refused, failureTime - time.Second, refused},
+			{nil, 0, nil},
+			{refused, failureTime, nil},
+		} {
+			_ = c.send(t.Context(), func(context.Context) error { return step.result })
+			time.Sleep(step.after) // virtual time
+			if got := c.problem(); !errors.Is(got, step.want) {
+				t.Errorf("%v after the result %v: the problem is %v, want %v", step.after, step.result, got, step.want)
+			}
 		}
 	})
 }
@@ -315,29 +207,19 @@ func TestAnOperatorDoesNotWaitForASilentCollector(t *testing.T) {
 func TestAFullQueueIsANoteForAWhile(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		tel := Nop()
-		tel.losses = newSpanLosses(tel.Log)
-		tel.losses.add(queueFull, 1, errQueueFull)
+		r := newExportRig(t, 1, time.Millisecond)
+		defer r.stop(t)
+		tel.spans = r.spanQueue
+		r.end(100, "span")
+		time.Sleep(time.Second) // virtual time
+		r.end(1, "span")
+		time.Sleep(time.Second) // virtual time
 		during := findingsOf(tel)
-		time.Sleep(lossTime) // virtual time
+		time.Sleep(overflowTime) // virtual time
 		if after := findingsOf(tel); !strings.Contains(during, "OTEL_BSP_MAX_QUEUE_SIZE") || after != "" {
 			t.Errorf("got %q and then %q, want a note and then nothing", during, after)
 		}
 	})
-}
-
-func TestLoopbackInAContainerHasItsOwnAdvice(t *testing.T) {
-	for _, c := range []struct {
-		host            string
-		container, want bool
-	}{
-		{"127.0.0.1", true, true}, {"localhost", true, true}, {"[::1]", true, true},
-		{"localhost", false, false}, {"c", true, false},
-	} {
-		got := adviceFor(target{url: "http://" + c.host + ":4317"}, errors.New("connection refused"), c.container)
-		if strings.Contains(got, "host.docker.internal") != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
 }
 
 func TestVariablesWithoutEffectAreNamed(t *testing.T) {

@@ -29,14 +29,14 @@ type httpClient struct {
 	timeout   time.Duration // of an export with its retries; 0 for none
 }
 
-func newHTTPClient(to target, retry bool) httpClient {
+func newHTTPClient(to target) httpClient {
 	c := httpClient{timeout: exportTimeout(), transport: &http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: collectorTLS(), ForceAttemptHTTP2: true,
 		IdleConnTimeout: 90 * time.Second,
 	}}
 
 	checked := otlptracehttp.WithHTTPClient(&http.Client{Transport: checkedTransport{c.transport}})
-	c.Client = otlptracehttp.NewClient(append(spansOverHTTP(to, retry), checked)...)
+	c.Client = otlptracehttp.NewClient(append(spansOverHTTP(to), checked)...)
 	return c
 }
 

@@ -24,8 +24,8 @@ func TestAnOptionalCollectorGetsNothingUntilItIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, found := range []bool{false, true} {
-		for _, o := range tel.sought {
-			o.found.Store(found)
+		for _, c := range tel.collectors {
+			c.optional.found.Store(found)
 		}
 		_, root := tel.TracerProvider().Tracer("test").Start(t.Context(), "call")
 		_, child := tel.TracerProvider().Tracer("test").Start(sampled(), "call")

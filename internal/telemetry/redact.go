@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/skein-mesh/skein/internal/conf"
 )
 
 // redactedSpan is a span whose error has no credentials. The error of a handler call names its URL,
@@ -18,7 +20,7 @@ type redactedSpan struct{ sdktrace.ReadOnlySpan }
 // Status implements [sdktrace.ReadOnlySpan].
 func (s redactedSpan) Status() sdktrace.Status {
 	status := s.ReadOnlySpan.Status()
-	status.Description = WithoutCredentials(status.Description)
+	status.Description = conf.RedactForTraces(status.Description)
 	return status
 }
 

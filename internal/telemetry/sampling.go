@@ -150,12 +150,6 @@ func (s *Sampling) Topics() []TopicRatio {
 	return slices.CompactFunc(s.without("", false), func(a, b TopicRatio) bool { return a.Topics == b.Topics })
 }
 
-// off reports whether no message begins a trace at present.
-func (s *Sampling) off() bool {
-	selects := func(r TopicRatio) bool { return r.Ratio > 0 }
-	return s.ratio == 0 && (s.ignoresParent || !slices.ContainsFunc(s.Topics(), selects))
-}
-
 // without returns a copy of the ratios that have not ended. It omits one ratio of the
 // given topics: the temporary or the configured one.
 func (s *Sampling) without(topics string, temporary bool) []TopicRatio {

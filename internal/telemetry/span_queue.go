@@ -2,11 +2,16 @@ package telemetry
 
 import (
 	"context"
-	"sync"
+	"errors"
+	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	observed "github.com/skein-mesh/skein/pkg/metrics"
 )
 
 const (
@@ -17,10 +22,12 @@ const (
 	// takes them. A process with little memory gives the queue only 1/memoryShare of it.
 	maxSlots    = 1 << 15
 	memoryShare = 16
-	// lastExports is the number of concurrent exports of a stopping process, which has no time to wait
-	// for the collector after each batch.
-	lastExports = 8
+	// overflowTime is how long a full queue is reported.
+	overflowTime = 30 * time.Second
 )
+
+var errQueueFull = errors.New("spans end faster than the collector takes them: " +
+	"check the collector, record fewer traces, or raise OTEL_BSP_MAX_QUEUE_SIZE")
 
 // defaultQueueSize returns the number of slots for a memory limit, which is 0 if it is unknown.
 func defaultQueueSize(memory uint64) int {
@@ -48,100 +55,94 @@ func textOf(attributes []attribute.KeyValue) (bytes int) {
 	return bytes
 }
 
-// spanQueue is the SDK's batch processor with an account of every span that is lost. That processor
-// tells nobody when it drops a span, so spanQueue drops them before its queue is full.
+// spanQueue is the SDK's batch processor with a limit on memory. That processor counts only spans, whatever their size.
 type spanQueue struct {
 	sdktrace.SpanProcessor
 
-	size     int64
-	used     atomic.Int64 // slots of the spans whose export has not begun
-	to       *collector[sdktrace.SpanExporter]
-	losses   *spanLosses
-	optional *optional
+	// Static after construction.
+	size int64
+	to   *collector
+	log  *slog.Logger
+
+	used atomic.Int64              // slots of the spans whose export has not begun
+	full atomic.Pointer[time.Time] // when a batch last left the queue after an overflow
+
+	// The lost spans: those that found the queue full, those of failed exports, and those that a collector has
+	// rejected while it accepted the rest of their batch.
+	dropped, failed, rejected atomic.Int64
 }
 
-func newSpanQueue(size, batch int, to *collector[sdktrace.SpanExporter], losses *spanLosses) *spanQueue {
-	q := &spanQueue{size: int64(size), to: to, losses: losses}
-	batches := &spanBatches{queue: q, turns: make(chan struct{}, lastExports)}
-	q.SpanProcessor = sdktrace.NewBatchSpanProcessor(batches,
+func newSpanQueue(size, batch int, exporter sdktrace.SpanExporter, to *collector, log *slog.Logger) *spanQueue {
+	q := &spanQueue{size: int64(size), to: to, log: log}
+	q.SpanProcessor = sdktrace.NewBatchSpanProcessor(&spanBatches{SpanExporter: exporter, queue: q},
 		sdktrace.WithMaxQueueSize(size), sdktrace.WithMaxExportBatchSize(min(batch, size)))
 	return q
 }
 
-// OnEnd implements [sdktrace.SpanProcessor]. It never waits.
+// OnEnd implements [sdktrace.SpanProcessor]. It neither waits nor logs, because spans end under the locks of the
+// services.
 func (q *spanQueue) OnEnd(s sdktrace.ReadOnlySpan) {
-	if !s.SpanContext().IsSampled() || q.optional.absent() {
+	if !s.SpanContext().IsSampled() || q.to.optional.absent() {
 		return
 	}
 
 	if slots := slotsOf(s); q.used.Add(slots) > q.size {
 		q.used.Add(-slots)
-		q.losses.add(queueFull, 1, errQueueFull)
+		q.dropped.Add(1)
 		return
 	}
 
 	q.SpanProcessor.OnEnd(s)
 }
 
-// Shutdown implements [sdktrace.SpanProcessor].
-func (q *spanQueue) Shutdown(ctx context.Context) error {
-	q.to.stop()
-	defer q.losses.report()
-	return q.SpanProcessor.Shutdown(ctx)
+// overflows reports whether the queue has dropped a span lately.
+func (q *spanQueue) overflows() bool {
+	full := q.full.Load()
+	return full != nil && time.Since(*full) < overflowTime
 }
 
-// spanBatches receives the batches that leave a queue.
+func (q *spanQueue) observe(meter metric.Meter) error {
+	all := observed.New(meter)
+	dropped := all.Counter("skein.spans.dropped", "", "Recorded spans that did not reach the collector, by reason.")
+
+	return all.Observe(func(o metric.Observer) {
+		observed.Int(o, dropped, q.dropped.Load(), "reason", "queue_full")
+		observed.Int(o, dropped, q.failed.Load(), "reason", "export_failed")
+		observed.Int(o, dropped, q.rejected.Load(), "reason", "rejected")
+	})
+}
+
+// spanBatches exports the batches that leave a queue, one at a time.
 type spanBatches struct {
-	queue   *spanQueue
-	turns   chan struct{} // has an element for each export in progress
-	exports sync.WaitGroup
+	sdktrace.SpanExporter
+
+	queue  *spanQueue
+	logged int64 // of the dropped spans
 }
 
-// ExportSpans implements [sdktrace.SpanExporter]. It waits for the export, unless the process stops.
+// ExportSpans implements [sdktrace.SpanExporter]. It reports its errors itself.
 func (b *spanBatches) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+	q := b.queue
 	for _, s := range spans {
-		b.queue.used.Add(-slotsOf(s))
+		q.used.Add(-slotsOf(s))
 	}
 
-	// The export needs a slice and a context of its own, because the processor ends both when this call returns.
-	spans = redact(spans)
-	ctx, done := outlive(ctx)
+	if n := q.dropped.Load() - b.logged; n > 0 {
+		b.logged += n
+		q.full.Store(new(time.Now()))
+		q.log.WarnContext(ctx, "spans were not exported", "spans", n, "reason", "queue_full", "error", errQueueFull)
+	}
 
-	b.turns <- struct{}{}
-	b.exports.Go(func() {
-		defer done()
-		b.export(ctx, spans)
-		<-b.turns
-	})
-
-	select {
-	case <-ctx.Done():
-	case <-b.queue.to.stopping.Done():
+	err := q.to.send(ctx, func(ctx context.Context) error { return b.SpanExporter.ExportSpans(ctx, redact(spans)) })
+	switch n, partly := rejectedItems(err); {
+	case partly && n <= 0:
+		q.log.WarnContext(ctx, "the collector has accepted spans with a warning", "error", quote(err))
+	case partly:
+		q.rejected.Add(int64(min(n, len(spans))))
+		q.log.WarnContext(ctx, "spans were not exported", "spans", n, "reason", "rejected", "error", quote(err))
+	case err != nil:
+		q.failed.Add(int64(len(spans)))
+		q.log.WarnContext(ctx, "spans were not exported", "spans", len(spans), "reason", "export_failed", "error", quote(err))
 	}
 	return nil
-}
-
-// outlive returns a context that has the deadline of ctx, but is not cancelled with it.
-func outlive(ctx context.Context) (context.Context, context.CancelFunc) {
-	if deadline, ok := ctx.Deadline(); ok {
-		return context.WithDeadline(context.WithoutCancel(ctx), deadline)
-	}
-	return context.WithCancel(context.WithoutCancel(ctx))
-}
-
-func (b *spanBatches) export(ctx context.Context, spans []sdktrace.ReadOnlySpan) {
-	err := b.queue.to.send(ctx, func(ctx context.Context, to sdktrace.SpanExporter) error {
-		return to.ExportSpans(ctx, spans)
-	})
-	if n, partly := rejectedItems(err); partly {
-		b.queue.losses.add(rejected, min(max(n, 0), len(spans)), err)
-	} else if err != nil {
-		b.queue.losses.add(exportFailed, len(spans), err)
-	}
-}
-
-// Shutdown implements [sdktrace.SpanExporter].
-func (b *spanBatches) Shutdown(ctx context.Context) error {
-	b.exports.Wait()
-	return b.queue.to.close(ctx)
 }

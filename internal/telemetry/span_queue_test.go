@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
-	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
@@ -29,23 +27,16 @@ import (
 
 const never = time.Hour
 
-// farEnd is a collector in virtual time.
+// farEnd is an exporter of the SDK with its collector, in virtual time.
 type farEnd struct {
 	latency  atomic.Int64
 	refuses  atomic.Bool
 	received atomic.Int64
 }
 
-// farExporter behaves like an exporter of the SDK.
-type farExporter struct {
-	*farEnd
-
-	retry bool
-}
-
-func (e farExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+func (e *farEnd) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	for e.refuses.Load() {
-		if !e.retry || !wait.Sleep(ctx, 5*time.Second) {
+		if !wait.Sleep(ctx, 5*time.Second) {
 			return errors.New("connection refused")
 		}
 	}
@@ -56,7 +47,7 @@ func (e farExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlyS
 	return nil
 }
 
-func (farExporter) Shutdown(context.Context) error { return nil }
+func (*farEnd) Shutdown(context.Context) error { return nil }
 
 type exportRig struct {
 	*spanQueue
@@ -69,14 +60,8 @@ func newExportRig(t *testing.T, size int, latency time.Duration) *exportRig {
 	t.Helper()
 	r := &exportRig{}
 	r.far.latency.Store(int64(latency))
-	to, err := newCollector(t.Context(), func(_ context.Context, retry bool) (sdktrace.SpanExporter, error) {
-		return farExporter{&r.far, retry}, nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	losses := newSpanLosses(slog.New(slog.NewTextHandler(&r.log, nil)))
-	r.spanQueue = newSpanQueue(size, sdktrace.DefaultMaxExportBatchSize, to, losses)
+	to := newCollector(t.Context(), traces, target{})
+	r.spanQueue = newSpanQueue(size, sdktrace.DefaultMaxExportBatchSize, &r.far, to, slog.New(slog.NewTextHandler(&r.log, nil)))
 	return r
 }
 
@@ -91,44 +76,33 @@ func (r *exportRig) end(spans int, name string) {
 func (r *exportRig) stop(t *testing.T) time.Duration {
 	t.Helper()
 	began := time.Now()
+	r.to.stop()
 	if err := r.Shutdown(t.Context()); err != nil {
 		t.Error(err)
 	}
 	return time.Since(began)
 }
 
-func (r *exportRig) lost() int { return r.losses.total(queueFull) + r.losses.total(exportFailed) }
+func (r *exportRig) lost() int { return int(r.dropped.Load() + r.failed.Load()) }
 
-func TestTheStopWaitsOnlyForACollectorThatResponds(t *testing.T) {
+func TestTheLastExportsHaveADeadline(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
-		before, after time.Duration // latency of an export before the stop, if any, and from then on
-		refuses       bool
-		pause         time.Duration // between the last spans and the stop
-		spans, lost   int
-		within        time.Duration
+		latency     time.Duration
+		refuses     bool
+		pause       time.Duration // between the last spans and the stop
+		spans, lost int
+		within      time.Duration
 	}{
-		"nothing to export":    {after: never},
-		"healthy":              {after: ms, spans: 12000, within: 5 * ms},
-		"far away":             {after: 400 * ms, spans: 12000, within: 1600 * ms},
-		"known to be slow":     {before: 900 * ms, after: 900 * ms, spans: 4000, within: 900 * ms},
-		"too slow for all":     {before: 900 * ms, after: 900 * ms, spans: 10240, lost: 2048, within: flushTime},
-		"refuses":              {before: ms, refuses: true, spans: 100, lost: 100},
-		"refuses during retry": {refuses: true, pause: 6 * time.Second, spans: 12000, lost: 12000},
-		"silent":               {after: never, spans: 12000, lost: 12000, within: minPatience},
-		"silent for a moment":  {after: never, pause: 200 * ms, spans: 12000, lost: 12000, within: minPatience},
-		"has fallen silent":    {before: 20 * ms, after: never, spans: 100, lost: 100, within: minPatience},
-		"silent for long":      {after: never, pause: 6 * time.Second, spans: 100, lost: 100},
+		"nothing to export": {latency: never},
+		"healthy":           {latency: ms, spans: 12000, within: 24 * ms},
+		"too slow for all":  {latency: 900 * ms, spans: 2048, lost: 1024, within: flushTime},
+		"silent":            {latency: never, spans: 12000, lost: 12000, within: flushTime},
+		"known to fail":     {refuses: true, pause: time.Minute, spans: 12000, lost: 12000, within: shortFlushTime},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
-				r := newExportRig(t, maxSlots, c.before)
-				if c.before > 0 {
-					r.end(1, "earlier")
-					time.Sleep(time.Minute) // virtual time
-					r.far.received.Store(0)
-				}
-				r.far.latency.Store(int64(c.after))
+				r := newExportRig(t, maxSlots, c.latency)
 				r.far.refuses.Store(c.refuses)
 				r.end(c.spans, "last")
 				time.Sleep(c.pause) // virtual time
@@ -158,8 +132,8 @@ func TestAnOutageOfTheCollectorIsBoundedCountedAndLogged(t *testing.T) {
 				t.Fatalf("the process holds %d spans, want at most the queue of %d and one batch", held, size)
 			}
 		}
-		for _, reason := range []lossReason{queueFull, exportFailed} {
-			if n, most := r.log.Count("reason="+string(reason)), seconds/10+1; n == 0 || n > most {
+		for _, reason := range []string{"queue_full", "export_failed"} {
+			if n, most := r.log.Count("reason="+reason), seconds/10+1; n == 0 || n > most {
 				t.Errorf("%d lines with the reason %s, want 1 to %d", n, reason, most)
 			}
 		}
@@ -188,7 +162,7 @@ func TestLongTextsTakeMoreOfTheQueue(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		r := newExportRig(t, 100, never)
 		r.end(100, strings.Repeat("x", 9*slotText))
-		if got := r.losses.total(queueFull); got != 90 {
+		if got := r.dropped.Load(); got != 90 {
 			t.Errorf("%d spans were dropped, want 90", got)
 		}
 		r.stop(t)
@@ -268,34 +242,6 @@ func exportSpans(t *testing.T, tel *Telemetry) {
 	t.Helper()
 	if err := tel.tracers.(*sdktrace.TracerProvider).ForceFlush(t.Context()); err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestTheLastExportersDoNotRetry(t *testing.T) {
-	setVariables(t, "")
-	closed := httptest.NewServer(nil)
-	closed.Close()
-	for _, to := range []target{{closed.URL, true}, {closed.URL, false}} {
-		spans, err := newSpanExporter(t.Context(), to, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		points, err := newMetricExporter(t.Context(), to, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, err := range []error{
-			spans.ExportSpans(t.Context(), tracetest.SpanStubs{{Name: "call"}}.Snapshots()),
-			points.Export(t.Context(), &metricdata.ResourceMetrics{Resource: resource.Empty()}),
-		} {
-			// After retries, the error begins with the time that has run out.
-			if text := fmt.Sprint(err); !strings.Contains(text, "refused") || strings.Contains(text, "time") {
-				t.Errorf("%+v: got %q, want only the refused connection", to, text)
-			}
-		}
-		if err := errors.Join(spans.Shutdown(t.Context()), points.Shutdown(t.Context())); err != nil {
-			t.Error(err)
-		}
 	}
 }
 

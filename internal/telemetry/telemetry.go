@@ -108,10 +108,10 @@ type Telemetry struct {
 	tracers  trace.TracerProvider
 	registry *prometheus.Registry
 	flush    []func(context.Context) error
-	sought   []*optional
 
-	spanStatus, metricStatus *exportStatus // nil without a collector
-	losses                   *spanLosses   // nil for [Nop]
+	collectors      []*collector
+	metricCollector *collector // nil if metrics are not exported
+	spans           *spanQueue // has neither a processor nor a collector if spans are not exported
 }
 
 // Nop returns telemetry that records nothing, for tests and tools.
@@ -120,6 +120,7 @@ func Nop() *Telemetry {
 		Log:      slog.New(slog.DiscardHandler),
 		Level:    NewLevel(slog.LevelInfo),
 		Loops:    &proc.Loops{},
+		spans:    &spanQueue{},
 		meters:   metricnoop.NewMeterProvider(),
 		tracers:  tracenoop.NewTracerProvider(),
 		registry: prometheus.NewRegistry(),
@@ -172,21 +173,16 @@ func (t *Telemetry) startMetrics(ctx context.Context, to target, res *resource.R
 	}
 
 	options := []sdkmetric.Option{sdkmetric.WithReader(exporter), sdkmetric.WithResource(res), sdkmetric.WithView(secondsView())}
-	stop := func() {}
 	if to.url != "" {
-		otlp, err := newCollector(ctx, func(ctx context.Context, retry bool) (sdkmetric.Exporter, error) {
-			return newMetricExporter(ctx, to, retry)
-		})
+		otlp, err := newMetricExporter(ctx, to)
 		if err != nil {
 			return err
 		}
 
-		stop = otlp.stop
-		t.metricStatus = newExportStatus(metrics, to, to.probeMetrics, t.Log)
-		t.metricStatus.optional = t.seek(metrics, to)
-		otlp.status = t.metricStatus
+		t.metricCollector = newCollector(ctx, metrics, to)
+		t.collectors = append(t.collectors, t.metricCollector)
 
-		pusher := metricExporter{otlp.retrying, otlp, t.metricStatus.optional, t.Log}
+		pusher := metricExporter{otlp, t.metricCollector, t.Log}
 		subjects.push = []sdkmetric.ManualReaderOption{
 			sdkmetric.WithTemporalitySelector(pusher.Temporality), sdkmetric.WithAggregationSelector(pusher.Aggregation),
 		}
@@ -197,10 +193,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, to target, res *resource.R
 	provider := sdkmetric.NewMeterProvider(options...)
 	t.meters, t.Meter = provider, mainMeter{provider.Meter(scope), subjects}
 	t.peers = newPeers(subjects)
-	t.flush = append(t.flush, func(ctx context.Context) error {
-		stop()
-		return provider.Shutdown(ctx)
-	})
+	t.flush = append(t.flush, provider.Shutdown)
 	return t.observeLog()
 }
 
@@ -232,35 +225,26 @@ func (t *Telemetry) startTraces(ctx context.Context, cfg Config, env *environmen
 
 	sampler := sdktrace.ParentBased(sdktrace.NeverSample())
 	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(res)}
-	t.losses = newSpanLosses(t.Log)
+	t.spans = &spanQueue{}
 
 	if env.traces.url != "" {
-		otlp, err := newCollector(ctx, func(ctx context.Context, retry bool) (sdktrace.SpanExporter, error) {
-			exporter, err := newSpanExporter(ctx, env.traces, retry)
-			if err != nil {
-				return nil, err
-			}
-
-			if !cfg.TracePersonalData {
-				exporter = privateExporter{exporter}
-			}
-			return conventionalExporter{exporter}, nil
-		})
+		exporter, err := newSpanExporter(ctx, env.traces)
 		if err != nil {
 			return err
 		}
+		if !cfg.TracePersonalData {
+			exporter = privateExporter{exporter}
+		}
 
-		t.Sampling.collector = t.seek(traces, env.traces)
-		t.spanStatus = newExportStatus(traces, env.traces, env.traces.probeSpans, t.Log)
-		t.spanStatus.sampling = t.Sampling
-		t.spanStatus.optional, otlp.status = t.Sampling.collector, t.spanStatus
-
+		to := newCollector(ctx, traces, env.traces)
+		t.collectors = append(t.collectors, to)
+		t.Sampling.collector = to.optional
 		sampler = t.Sampling.sampler()
+
 		size := cmp.Or(env.queueSize, defaultQueueSize(proc.MemoryLimit()))
 		batch := cmp.Or(env.batchSize, sdktrace.DefaultMaxExportBatchSize)
-		queue := newSpanQueue(size, batch, otlp, t.losses)
-		queue.optional = t.Sampling.collector
-		options = append(options, sdktrace.WithSpanProcessor(queue))
+		t.spans = newSpanQueue(size, batch, conventionalExporter{exporter}, to, t.Log)
+		options = append(options, sdktrace.WithSpanProcessor(t.spans))
 	}
 
 	provider := sdktrace.NewTracerProvider(append(options, sdktrace.WithSampler(sampler))...)
@@ -270,16 +254,7 @@ func (t *Telemetry) startTraces(ctx context.Context, cfg Config, env *environmen
 	}
 
 	t.flush = append(t.flush, provider.Shutdown)
-	return t.losses.observe(t.Meter)
-}
-
-// seek makes [Telemetry.Run] look for a collector if it is optional.
-func (t *Telemetry) seek(signal string, to target) *optional {
-	o := optionalOf(signal, to)
-	if o != nil {
-		t.sought = append(t.sought, o)
-	}
-	return o
+	return t.spans.observe(t.Meter)
 }
 
 // WithoutCallSpans returns a copy whose [Telemetry.TracerProvider] only passes contexts on. It is
@@ -296,24 +271,24 @@ func (t *Telemetry) TracerProvider() trace.TracerProvider { return t.tracers }
 // MeterProvider returns the provider of [Telemetry.Meter].
 func (t *Telemetry) MeterProvider() metric.MeterProvider { return t.meters }
 
-// Run watches the collectors until ctx ends, and then exports the remaining data. Start it first, so that
+// Run looks for optional collectors until ctx ends, and then exports the remaining data. Start it first, so that
 // it stops last.
 func (t *Telemetry) Run(ctx context.Context) error {
-	var watching sync.WaitGroup
-	for _, o := range t.sought {
-		watching.Go(func() { o.seek(ctx, t.Log, lookupExactly) })
-	}
-	for _, s := range []*exportStatus{t.spanStatus, t.metricStatus} {
-		if s != nil {
-			watching.Go(func() { s.watch(ctx) })
+	var seeking sync.WaitGroup
+	for _, c := range t.collectors {
+		if c.optional != nil {
+			seeking.Go(func() { c.optional.seek(ctx, t.Log, lookupExactly) })
 		}
 	}
 
 	<-ctx.Done()
-	watching.Wait()
+	seeking.Wait()
 
-	// The collectors end their exports earlier, so that the losses are counted.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime+minPatience)
+	// The collectors end their exports before ctx does, so that the losses are logged.
+	for _, c := range t.collectors {
+		c.stop()
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime+shortFlushTime)
 	defer cancel()
 	errs := make([]error, len(t.flush))
 	var signals sync.WaitGroup

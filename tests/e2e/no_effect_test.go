@@ -18,7 +18,7 @@ func (f *fleet) hasFinding(t *testing.T, check string) bool {
 	return slices.ContainsFunc(f.findings(t), func(found finding) bool { return found.Check == check })
 }
 
-func TestLostSpansAreNamedWithoutAnyMessage(t *testing.T) {
+func TestLostSpansAreNamed(t *testing.T) {
 	t.Parallel()
 	var locked atomic.Bool
 	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -28,26 +28,21 @@ func TestLostSpansAreNamedWithoutAnyMessage(t *testing.T) {
 	}))
 	t.Cleanup(collector.Close)
 	endpoint := collector.URL + "/v1/traces"
-	flags := func(name string) []string {
-		if strings.Contains(name, "presence") { // skein trace does not turn its tracing on
-			return []string{"--otlp-endpoint", endpoint}
-		}
-		return []string{"--otlp-endpoint", endpoint, "--trace-ratio", "0"}
-	}
+	flags := func(string) []string { return []string{"--otlp-endpoint", endpoint, "--trace-ratio", "0"} }
 	f := plan{routers: 1, edges: 1, open: true, flags: flags}.start(t)
 	trace := func(args ...string) string {
 		stdout, stderr, _ := run(t, "skein", f.at(append([]string{"trace"}, args...)...)...)
 		return stdout + stderr
 	}
 	locked.Store(true)
-	if got := trace("room:1"); !strings.Contains(got, "Traces are lost") {
-		t.Errorf("the first skein trace does not name the loss:\n%s", got)
-	}
-	process.Eventually(t, process.Patience, "skein trace quotes the error of all processes", func() bool {
-		return strings.Contains(trace(), "the key has expired) (reported by edge-a, presence-1, router-1)")
+	trace("room:1")
+	f.skein(t, "publish", "room:1", "news", "{}")
+	process.Eventually(t, process.Patience, "skein trace quotes the error of the export", func() bool {
+		return strings.Contains(trace(), "the key has expired)")
 	})
 	f.names(t, endpoint, "spans-lost")
 	locked.Store(false)
+	f.skein(t, "publish", "room:1", "news", "{}")
 	process.Eventually(t, process.Patience, "the finding ends", func() bool {
 		return !strings.Contains(trace(), "lost") && !f.hasFinding(t, "spans-lost")
 	})

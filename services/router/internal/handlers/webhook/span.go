@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/pool"
 )
@@ -35,7 +36,7 @@ func beginSpan(ctx context.Context, at endpoint, req *pool.Request) *attemptSpan
 	ctx, span := parent.TracerProvider().Tracer("skein").Start(ctx, "POST "+at.Path,
 		trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(
 			semconv.HTTPRequestMethodPost, semconv.URLTemplate(at.Path),
-			semconv.URLFull(telemetry.WithoutCredentials(req.URL.String())),
+			semconv.URLFull(conf.RedactForTraces(req.URL.String())),
 			semconv.ServerAddress(req.URL.Hostname()), semconv.ServerPort(number)))
 	if at.resent > 0 {
 		span.SetAttributes(semconv.HTTPRequestResendCount(at.resent))
