@@ -12,7 +12,6 @@ updates:
       - {dependency-type: all, dependency-name: github.com/CycloneDX/cyclonedx-gomod}
       - {dependency-type: all, dependency-name: github.com/golangci/golangci-lint/v2}
       - {dependency-type: all, dependency-name: github.com/goreleaser/nfpm/v2}
-      - {dependency-type: all, dependency-name: github.com/grpc-ecosystem/grpc-gateway/v2}
       - {dependency-type: all, dependency-name: golang.org/x/perf}
       - {dependency-type: all, dependency-name: golang.org/x/vuln}
       - {dependency-type: all, dependency-name: google.golang.org/grpc/cmd/protoc-gen-go-grpc}

@@ -8,7 +8,7 @@ import (
 )
 
 // This file puts the checks around the calls of an API into one order, for all ways in which
-// a call can arrive: at the gRPC port, through the HTTP gateway, or as a function call.
+// a call can arrive: at the gRPC port, or as a function call, which the HTTP API makes.
 //
 // The links of a chain are also options of a gRPC server, so a server with one entrance needs no
 // [Chain]. But gRPC does not reveal the interceptor in its own options. A chain therefore accepts
@@ -17,8 +17,9 @@ import (
 type link struct {
 	grpc.ServerOption
 
-	unary    grpc.UnaryServerInterceptor // nil if it does not concern a function call
-	portOnly bool
+	// Both are nil if the link does not concern a function call.
+	unary  grpc.UnaryServerInterceptor
+	stream grpc.StreamServerInterceptor
 }
 
 // Unary returns a link around each unary call.
@@ -28,7 +29,7 @@ func Unary(check grpc.UnaryServerInterceptor) grpc.ServerOption {
 
 // Stream returns a link around each stream.
 func Stream(check grpc.StreamServerInterceptor) grpc.ServerOption {
-	return link{ServerOption: grpc.ChainStreamInterceptor(check)}
+	return link{ServerOption: grpc.ChainStreamInterceptor(check), stream: check}
 }
 
 // Tap returns a link that runs before a server reads a request. A function call has its request
@@ -39,7 +40,7 @@ func Tap(handle tap.ServerInHandle) grpc.ServerOption {
 
 // PortOnly returns a link for an option that concerns the protocol of the gRPC port, such as its TLS.
 func PortOnly(option grpc.ServerOption) grpc.ServerOption {
-	return link{ServerOption: option, portOnly: true}
+	return link{ServerOption: option}
 }
 
 // Chain is a list of links. A call passes them from the first to the last.
@@ -62,16 +63,6 @@ func NewChain(options ...grpc.ServerOption) (Chain, error) {
 func (c Chain) Port() (options []grpc.ServerOption) {
 	for _, l := range c.links {
 		options = append(options, l)
-	}
-	return options
-}
-
-// Gateway returns the options of a server to which this process forwards the streams of its HTTP API.
-func (c Chain) Gateway() (options []grpc.ServerOption) {
-	for _, l := range c.links {
-		if !l.portOnly {
-			options = append(options, l)
-		}
 	}
 	return options
 }

@@ -62,9 +62,6 @@ func TestEachEntranceHasTheLinksInOrder(t *testing.T) {
 	callServer(t, chain.Port())
 	expect("port", "key", "cluster", "audit", "wait")
 
-	callServer(t, chain.Gateway())
-	expect("gateway", "key", "audit", "wait")
-
 	echo := func(_ context.Context, req any) (any, error) { return req, nil }
 	if got, err := chain.Direct(telemetry.Nop())(t.Context(), 7, &grpc.UnaryServerInfo{}, echo); got != 7 || err != nil {
 		t.Errorf("the function returned %v and %v, want 7", got, err)

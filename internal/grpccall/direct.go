@@ -32,6 +32,25 @@ func (c Chain) Direct(tel *telemetry.Telemetry) grpc.UnaryServerInterceptor {
 	}
 }
 
+// directStream is like [Chain.Direct] for streams. It records the span of their opening.
+func (c Chain) directStream(tel *telemetry.Telemetry) grpc.StreamServerInterceptor {
+	all := TraceOpening(tel.Tracer)
+	for _, l := range c.links {
+		if l.stream != nil {
+			all = nestStream(all, l.stream)
+		}
+	}
+	return all
+}
+
+func nestStream(outer, inner grpc.StreamServerInterceptor) grpc.StreamServerInterceptor {
+	return func(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		return outer(service, stream, info, func(service any, stream grpc.ServerStream) error {
+			return inner(service, stream, info, handle)
+		})
+	}
+}
+
 func nest(outer, inner grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		return outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {

@@ -10,28 +10,41 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/internal/telemetry"
 )
 
-// Functions calls the unary methods of services without a connection. Register all services before the first call.
+// Functions calls the methods of services without a connection. Register all services before the first call.
 type Functions struct {
-	checks  grpc.UnaryServerInterceptor
-	methods map[string]function // by full name
+	checks       grpc.UnaryServerInterceptor
+	streamChecks grpc.StreamServerInterceptor
+
+	// Both are indexed by the full name of a method.
+	methods map[string]function[grpc.MethodHandler]
+	streams map[string]function[grpc.StreamHandler]
 }
 
-type function struct {
+type function[H any] struct {
 	service any
-	handle  grpc.MethodHandler
+	handle  H
 }
 
-// NewFunctions returns a registrar whose calls pass checks, which is a result of [Chain.Direct].
-func NewFunctions(checks grpc.UnaryServerInterceptor) *Functions {
-	return &Functions{checks: checks, methods: map[string]function{}}
+// NewFunctions returns a registrar whose calls pass chain.
+func NewFunctions(chain Chain, tel *telemetry.Telemetry) *Functions {
+	return &Functions{
+		checks: chain.Direct(tel), streamChecks: chain.directStream(tel),
+		methods: map[string]function[grpc.MethodHandler]{}, streams: map[string]function[grpc.StreamHandler]{},
+	}
 }
 
 // RegisterService implements [grpc.ServiceRegistrar].
 func (f *Functions) RegisterService(service *grpc.ServiceDesc, implementation any) {
+	prefix := "/" + service.ServiceName + "/"
 	for _, m := range service.Methods {
-		f.methods["/"+service.ServiceName+"/"+m.MethodName] = function{implementation, m.Handler}
+		f.methods[prefix+m.MethodName] = function[grpc.MethodHandler]{implementation, m.Handler}
+	}
+	for _, s := range service.Streams {
+		f.streams[prefix+s.StreamName] = function[grpc.StreamHandler]{implementation, s.Handler}
 	}
 }
 
@@ -47,14 +60,67 @@ func (f *Functions) Call(ctx context.Context, method string, decode func(request
 	}
 
 	resp, err := m.handle(m.service, ctx, decode, f.checks)
+	return resp, callerError(ctx, err)
+}
+
+// Stream is like [Functions.Call] for a method with one request and several responses, which it passes to send.
+func (f *Functions) Stream(ctx context.Context, method string, req proto.Message, send func(proto.Message) error) error {
+	s, known := f.streams[method]
+	if !known {
+		return status.Errorf(codes.Unimplemented, "unknown method %s", method)
+	}
+	if err := ctx.Err(); err != nil {
+		return status.FromContextError(err).Err()
+	}
+
+	info := &grpc.StreamServerInfo{FullMethod: method, IsServerStream: true}
+	return callerError(ctx, f.streamChecks(s.service, &functionStream{ctx, req, send}, info, s.handle))
+}
+
+// callerError returns the error of a method as a gRPC client would get it.
+func callerError(ctx context.Context, err error) error {
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) { // a gRPC client stops waiting at that time
 		err = ctx.Err()
 	}
-	if _, hasStatus := status.FromError(err); !hasStatus { // as gRPC converts it
-		return nil, status.FromContextError(err).Err()
+	if _, hasStatus := status.FromError(err); !hasStatus {
+		return status.FromContextError(err).Err()
 	}
-	return resp, err
+	return err
 }
+
+// functionStream is the [grpc.ServerStream] of [Functions.Stream]. It drops headers and trailers.
+type functionStream struct {
+	ctx     context.Context
+	request proto.Message
+	send    func(proto.Message) error
+}
+
+// Context implements [grpc.ServerStream].
+func (s *functionStream) Context() context.Context { return s.ctx }
+
+// RecvMsg implements [grpc.ServerStream]. The generated code calls it once.
+func (s *functionStream) RecvMsg(empty any) error {
+	Share(empty, s.request)
+	return nil
+}
+
+// SendMsg implements [grpc.ServerStream].
+func (s *functionStream) SendMsg(m any) error {
+	resp, _ := m.(proto.Message)
+	if err := s.send(resp); err != nil {
+		return status.Errorf(codes.Canceled, "the caller has gone: %v", err)
+	}
+	return nil
+}
+
+// SetHeader implements [grpc.ServerStream].
+func (*functionStream) SetHeader(metadata.MD) error { return nil }
+
+// SendHeader implements [grpc.ServerStream].
+func (*functionStream) SendHeader(metadata.MD) error { return nil }
+
+// SetTrailer implements [grpc.ServerStream].
+func (*functionStream) SetTrailer(metadata.MD) {}
 
 // Invoke is [Functions.Call] for a generated client. The service shares the contents of both messages with it.
 func (f *Functions) Invoke(ctx context.Context, method string, req, resp any) error {

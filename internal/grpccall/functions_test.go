@@ -17,7 +17,17 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/grpccall"
+	"github.com/skein-mesh/skein/internal/telemetry"
 )
+
+func newFunctions(t *testing.T, check grpc.UnaryServerInterceptor) *grpccall.Functions {
+	t.Helper()
+	chain, err := grpccall.NewChain(grpccall.Unary(check))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return grpccall.NewFunctions(chain, telemetry.Nop())
+}
 
 func TestFunctionsNeedNoConnection(t *testing.T) {
 	var rejection error
@@ -32,7 +42,7 @@ func TestFunctionsNeedNoConnection(t *testing.T) {
 		}
 		return handle(ctx, req)
 	}
-	functions, service := grpccall.NewFunctions(check), health.NewServer()
+	functions, service := newFunctions(t, check), health.NewServer()
 	service.SetServingStatus("a", healthv1.HealthCheckResponse_NOT_SERVING)
 	healthv1.RegisterHealthServer(functions, service)
 
@@ -73,7 +83,7 @@ func TestCallThatOutlastsItsDeadlineSaysSo(t *testing.T) {
 		<-ctx.Done()
 		return nil, status.Error(codes.Unavailable, "no edge has responded")
 	}
-	functions := grpccall.NewFunctions(wait)
+	functions := newFunctions(t, wait)
 	healthv1.RegisterHealthServer(functions, health.NewServer())
 
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)

@@ -68,7 +68,7 @@ func NewServerWithHealth(tel *telemetry.Telemetry, log *slog.Logger, extra ...gr
 		grpc.MaxSendMsgSize(MaxMessageSize),
 		grpc.ForceServerCodecV2(serverCodec{newCodec()}),
 		grpc.ChainUnaryInterceptor(grpccall.LimitUnaryErrors, rejectUnary),
-		grpc.ChainStreamInterceptor(grpccall.LimitStreamErrors, traceOpening(tel.Tracer), rejectStream),
+		grpc.ChainStreamInterceptor(grpccall.LimitStreamErrors, grpccall.TraceOpening(tel.Tracer), rejectStream),
 		grpc.InitialWindowSize(streamWindow),
 		grpc.InitialConnWindowSize(connWindow),
 		grpc.MaxConcurrentStreams(maxStreams),

@@ -174,7 +174,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		return nil, err
 	}
 	if deps.Solo != nil {
-		deps.Solo.Queries = grpccall.NewFunctions(chain.Direct(deps.Telemetry))
+		deps.Solo.Queries = grpccall.NewFunctions(chain, deps.Telemetry)
 		service.RegisterQueries(deps.Solo.Queries)
 	}
 

@@ -69,7 +69,7 @@ var heavy = []struct {
 	{"github.com/redis/", []string{"internal/redis/", "internal/bridge/", "services/router/history/redisstore/", "tests/redistest/"}},
 	{"github.com/jackc/", []string{"cmd/skein/internal/outbox/"}},
 	{module + "/cmd/skein/internal/outbox/", []string{"cmd/skein/cli/", "cmd/skein/internal/server/"}}, // services link no database driver
-	{"github.com/grpc-ecosystem/", []string{"services/router/httpapi/", "proto/gen/gateway/"}},
+	{"github.com/grpc-ecosystem/", []string{"services/router/httpapi/"}},
 	{"gonum.org/", []string{".ci/generate/draw/"}},
 	{"k8s.io/", []string{"internal/kube/", "services/presence/kubernetes/costs/"}},
 	{module + "/internal/kube/client/", []string{"cmd/skein-edge/", "cmd/skein-router/", "cmd/skein-presence/", "services/presence/kubernetes/costs/"}},

@@ -5,13 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"strings"
 
-	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	spb "google.golang.org/genproto/googleapis/rpc/status"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -23,57 +19,6 @@ const (
 	eventStream = "text/event-stream"
 )
 
-// framing separates the messages of a stream.
-type framing struct{ contentType, before, after string }
-
-func lines() framing  { return framing{linesType, "", "\n"} }
-func events() framing { return framing{eventStream, "data: ", "\n\n"} } // server-sent events
-
-// codec converts between JSON and protos like the gateway, with two differences: the
-// JSON text of payloads and presences is not changed, and errors have a different form. It implements
-// [runtime.Marshaler], [runtime.Delimited] and [runtime.StreamContentType].
-type codec struct {
-	runtime.JSONPb
-
-	framing framing
-}
-
-func newCodec(f framing) *codec {
-	return &codec{framing: f}
-}
-
-// ContentType implements [runtime.Marshaler].
-func (*codec) ContentType(any) string { return jsonType }
-
-// StreamContentType implements [runtime.StreamContentType].
-func (c *codec) StreamContentType(any) string { return c.framing.contentType }
-
-// Delimiter implements [runtime.Delimited].
-func (c *codec) Delimiter() []byte { return []byte(c.framing.after) }
-
-// Marshal implements [runtime.Marshaler]. The gateway wraps each message of a stream in
-// a map.
-func (c *codec) Marshal(v any) ([]byte, error) {
-	switch v := v.(type) {
-	case map[string]any:
-		text, err := c.response(v["result"])
-		return fmt.Appendf(nil, `%s{"result":%s}`, c.framing.before, text), err
-	case map[string]proto.Message:
-		s, _ := v["error"].(*spb.Status)
-		return append([]byte(c.framing.before), marshal(newErrorResponse(status.FromProto(s), 0))...), nil
-	}
-
-	text, err := c.response(v)
-	return append(text, '\n'), err
-}
-
-func (c *codec) response(v any) ([]byte, error) {
-	if result, ok := v.(proto.Message); ok {
-		return encode(result), nil
-	}
-	return c.JSONPb.Marshal(v)
-}
-
 // marshal writes values of this package, which always have a JSON form.
 func marshal(v any) []byte {
 	var b bytes.Buffer
@@ -83,38 +28,8 @@ func marshal(v any) []byte {
 	return bytes.TrimSpace(b.Bytes())
 }
 
-// NewEncoder implements [runtime.Marshaler].
-func (c *codec) NewEncoder(w io.Writer) runtime.Encoder {
-	return runtime.EncoderFunc(func(v any) error {
-		text, err := c.Marshal(v)
-		if err == nil {
-			_, err = w.Write(text)
-		}
-		return err
-	})
-}
-
-// NewDecoder implements [runtime.Marshaler]. It reads r to its end as one value.
-func (c *codec) NewDecoder(r io.Reader) runtime.Decoder {
-	return runtime.DecoderFunc(func(v any) error {
-		text, err := readAll(r)
-		if err != nil {
-			return err
-		}
-		if len(bytes.TrimSpace(text)) == 0 {
-			return io.EOF
-		}
-		return c.Unmarshal(text, v)
-	})
-}
-
-// Unmarshal implements [runtime.Marshaler].
-func (c *codec) Unmarshal(text []byte, v any) error {
-	request, ok := v.(proto.Message)
-	if !ok {
-		return fmt.Errorf("unexpected request type %T", v)
-	}
-
+// unmarshal reads the JSON form of a request. It does not change the text of payloads.
+func unmarshal(text []byte, request proto.Message) error {
 	text = bytes.TrimPrefix(text, []byte(byteOrderMark)) // .NET and PowerShell write this mark
 	decoded := decodePlain(text, request)
 	if decoded {

@@ -14,7 +14,7 @@ func BenchmarkRequestCost(b *testing.B) {
 	read := func(before, part, after string) func() {
 		text := []byte(before + strings.Repeat(part, size/len(part)) + after)
 		return func() {
-			_ = newCodec(lines()).Unmarshal(text, new(routerv1.PublishBatchRequest))
+			_ = unmarshal(text, new(routerv1.PublishBatchRequest))
 		}
 	}
 	const message = `{"topic":"room:1","event":"new_msg","payload":{"text":"Hello, how are you today?"}}`

@@ -76,18 +76,6 @@ func (s *screen) fail(w http.ResponseWriter, r *http.Request, err error) {
 	respond(w, response.Error.Code, append(marshal(response), '\n'))
 }
 
-// misrouted returns the error of a request that matches no method of the API.
-func misrouted(r *http.Request, code int) error {
-	err := status.Errorf(codes.NotFound, "path %s not found; /openapi.json lists all paths", printable(r.URL.Path))
-	switch code {
-	case http.StatusMethodNotAllowed:
-		err = status.Errorf(codes.Unimplemented, "%s does not allow the method %s; /openapi.json lists the methods of all paths", printable(r.URL.Path), printable(r.Method))
-	case http.StatusBadRequest:
-		err = status.Error(codes.InvalidArgument, "malformed path")
-	}
-	return httpError{code, err}
-}
-
 // printable shortens a text of the request for an error message.
 func printable(s string) string {
 	const limit = 64

@@ -14,11 +14,12 @@ import (
 // usualLines leaves a longer head to [http.Server], which limits the number of its values since Go 1.27.
 const usualLines = 100
 
-// usual reports whether a request is a [posted] or ordered call that needs none of the rarer features of HTTP. Its
+// usual reports whether a request is a unary POST call that needs none of the rarer features of HTTP. Its
 // response has a Content-Length, and leaves the connection open.
 func usual(r *http.Request) bool {
-	otherPath := posted[r.RequestURI] == "" && r.RequestURI != orderedPath
-	if r.Proto != "HTTP/1.1" || otherPath || r.Method != http.MethodPost {
+	to, known := routes[r.RequestURI]
+	unaryPost := known && !to.get && to.streamRequest == nil
+	if r.Proto != "HTTP/1.1" || !unaryPost || r.Method != http.MethodPost {
 		return false
 	}
 

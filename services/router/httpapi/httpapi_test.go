@@ -200,25 +200,12 @@ func TestErrorsOfTheBackend(t *testing.T) {
 // Only the API key and the trace context reach the service.
 func TestForwardedHeaders(t *testing.T) {
 	const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-	for path, method := range map[string]string{"/v1/publish": "POST", "/v1/disconnect": "POST", "/v1/history": "GET"} {
+	for path, method := range map[string]string{"/v1/publish": "POST", "/v1/disconnect": "POST", "/v1/history": "GET", "/v1/subscribe": "POST"} {
 		b := &backend{}
 		serve(t, b).call(t, method, path, `{}`, "Authorization", "Bearer key", "Traceparent", trace,
 			"Grpc-Metadata-Skein-Asked-By-Router", "r2", "Cookie", "c=1", "Accept", "*/*")
 		if _, header := b.last(); len(header) != 1 || !slices.Equal(header.Get("authorization"), []string{"Bearer key"}) || trace[3:35] != b.trace.String() {
 			t.Errorf("%s has the metadata %v and the trace %s", path, header, b.trace)
-		}
-	}
-
-	b := &backend{}
-	serve(t, b).call(t, "POST", "/v1/subscribe", `{}`, "Authorization", "Bearer key", "Traceparent", trace,
-		"Grpc-Metadata-Skein-Asked-By-Router", "r2", "Cookie", "c=1", "Accept", "*/*")
-	_, header := b.last()
-	if !slices.Equal(header.Get("authorization"), []string{"Bearer key"}) || !slices.Equal(header.Get("traceparent"), []string{trace}) {
-		t.Errorf("metadata %v", header)
-	}
-	for key := range header {
-		if strings.Contains(key, "asked") || strings.Contains(key, "cookie") || key == "accept" || key == "grpcgateway-accept" {
-			t.Errorf("forwarded %s", key)
 		}
 	}
 }

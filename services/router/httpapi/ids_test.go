@@ -19,7 +19,7 @@ func TestIDsCanBeNumbers(t *testing.T) {
 		`{"messages": [{"idempotencyKey": 7}]}`:       &routerv1.PublishBatchRequest{Messages: []*routerv1.PublishRequest{{IdempotencyKey: "7"}}},
 	} {
 		got := want.ProtoReflect().New().Interface()
-		if err := newCodec(lines()).Unmarshal([]byte(body), got); err != nil || !proto.Equal(got, want) {
+		if err := unmarshal([]byte(body), got); err != nil || !proto.Equal(got, want) {
 			t.Errorf("%s: got %v, %v", body, got, err)
 		}
 	}

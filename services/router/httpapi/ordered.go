@@ -20,39 +20,26 @@ import (
 type ordered struct {
 	checks   grpc.UnaryServerInterceptor
 	service  routerv1.OutboxServiceServer
-	codec    *codec
-	screen   *screen
 	refusals *refusalLog
 }
 
-// ServeHTTP implements [http.Handler].
-func (o *ordered) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.Method != http.MethodPost {
-		o.screen.fail(w, r, misrouted(r, http.StatusMethodNotAllowed))
-		return
-	}
-
-	t, err := o.publish(r)
+// serve either responds, or returns an error.
+func (o *ordered) serve(ctx context.Context, w http.ResponseWriter, r *http.Request) error {
+	t, err := o.publish(ctx, r)
 	if err != nil {
-		o.screen.fail(w, r, err)
-		return
+		return err
 	}
 
 	// After an error, the caller sends the messages again. Only now are the refused ones left behind.
-	o.refusals.add(r.Context(), t)
+	o.refusals.add(ctx, t)
 
 	code, response := t.response()
 	respond(w, code, append(marshal(response), '\n'))
+	return nil
 }
 
 // publish returns an error unless each message is either published or refused.
-func (o *ordered) publish(r *http.Request) (*tally, error) {
-	ctx, cancel, err := withTimeout(callerOf(r), r.Header.Get("Grpc-Timeout"))
-	if err != nil {
-		return nil, err
-	}
-	defer cancel()
-
+func (o *ordered) publish(ctx context.Context, r *http.Request) (*tally, error) {
 	texts, unusable := messagesIn(ctx, r)
 	t := newTally(texts)
 	if len(texts) == 0 { // the caller needs to hear about its key first
@@ -65,7 +52,7 @@ func (o *ordered) publish(r *http.Request) (*tally, error) {
 	// A part begins after the one before it has succeeded, so that no message overtakes a failed one.
 	first := 0
 	for chunk := range slices.Chunk(texts, limits.List) {
-		if err := o.call(ctx, t.decode(o.codec, chunk, first)); err != nil {
+		if err := o.call(ctx, t.decode(chunk, first)); err != nil {
 			return nil, t.interrupted(err, first)
 		}
 		first += len(chunk)

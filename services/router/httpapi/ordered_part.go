@@ -25,11 +25,11 @@ var _ grpccall.Divisible = (*part)(nil)
 
 // decode returns the part with the messages in texts, and refuses those that it cannot read. first is the index of
 // the first one.
-func (t *tally) decode(c *codec, texts [][]byte, first int) *part {
+func (t *tally) decode(texts [][]byte, first int) *part {
 	p := &part{tally: t}
 	for i, text := range texts {
 		m := new(routerv1.PublishRequest)
-		if err := c.Unmarshal(text, m); err != nil {
+		if err := unmarshal(text, m); err != nil {
 			t.refuse(first+i, status.New(codes.InvalidArgument, strings.TrimPrefix(err.Error(), "body: ")), unpassed)
 			continue
 		}

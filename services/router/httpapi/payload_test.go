@@ -25,22 +25,20 @@ func TestPayloadsAreNotChanged(t *testing.T) {
 		body := append([]byte(`{"payload" : `), payload...)
 		body = append(body, `, "topic":"t", "event":"e"}`...)
 		var m routerv1.PublishRequest
-		if err := newCodec(lines()).Unmarshal(body, &m); err != nil || m.GetPayload().GetJson() != string(payload) {
+		if err := unmarshal(body, &m); err != nil || m.GetPayload().GetJson() != string(payload) {
 			t.Fatalf("%s became %v, %v", body, &m, err)
 		}
-		text, err := newCodec(lines()).Marshal(map[string]any{"result": &routerv1.SubscribeResponse{
+		text := encode(&routerv1.SubscribeResponse{
 			Kind: &routerv1.SubscribeResponse_Message{Message: &routerv1.Message{Payload: m.GetPayload()}},
-		}})
+		})
 		var line struct {
-			Result struct {
-				Message struct{ Payload json.RawMessage }
-			}
+			Message struct{ Payload json.RawMessage }
 		}
 		var compact bytes.Buffer
-		if err != nil || json.Unmarshal(text, &line) != nil || json.Compact(&compact, payload) != nil {
-			t.Fatalf("%s, %v", text, err)
+		if json.Unmarshal(text, &line) != nil || json.Compact(&compact, payload) != nil {
+			t.Fatalf("%s is not JSON", text)
 		}
-		if !bytes.Equal(line.Result.Message.Payload, compact.Bytes()) || bytes.ContainsRune(text, '\n') {
+		if !bytes.Equal(line.Message.Payload, compact.Bytes()) || bytes.ContainsRune(text, '\n') {
 			t.Fatalf("%s is shown as %s", payload, text)
 		}
 	})
@@ -56,17 +54,16 @@ func FuzzUnmarshal(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		c := newCodec(lines())
 		isObject := func(m *routerv1.PublishRequest) bool {
 			payload, ok := m.GetPayload().GetKind().(*payloadv1.Payload_Json)
 			return !ok || json.Unmarshal([]byte(payload.Json), &map[string]json.RawMessage{}) == nil
 		}
 		var m routerv1.PublishRequest
-		if c.Unmarshal(text, &m) == nil && !isObject(&m) {
+		if unmarshal(text, &m) == nil && !isObject(&m) {
 			t.Errorf("%q became %v", text, &m)
 		}
 		var batch routerv1.PublishBatchRequest
-		if c.Unmarshal(text, &batch) == nil {
+		if unmarshal(text, &batch) == nil {
 			for _, m := range batch.GetMessages() {
 				if payload := m.GetPayload().GetJson(); payload != "" && !json.Valid([]byte(payload)) { // the service rejects other values than objects
 					t.Errorf("%q became %v", text, m)
@@ -74,7 +71,7 @@ func FuzzUnmarshal(f *testing.F) {
 			}
 		}
 		var d, direct routerv1.DisconnectRequest
-		ours, theirs := c.Unmarshal(text, &d), protojson.Unmarshal(text, &direct)
+		ours, theirs := unmarshal(text, &d), protojson.Unmarshal(text, &direct)
 		if ours == nil && theirs != nil { // only we accept a byte order mark, and a number as the user
 			text = bytes.TrimPrefix(text, []byte("\ufeff"))
 			if user := phx.Members(text, "user")[0]; len(user) > 0 && string(user) == d.GetUser() {

@@ -35,7 +35,7 @@ func TestOversizedPartsAreNotDecoded(t *testing.T) {
 		body := []byte(c.before + strings.Repeat(c.part, size/len(c.part)) + c.after)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		err := newCodec(lines()).Unmarshal(body, c.request)
+		err := unmarshal(body, c.request)
 		runtime.ReadMemStats(&after)
 		if used := after.TotalAlloc - before.TotalAlloc; !strings.Contains(fmt.Sprint(err), c.want) || used > 2*size {
 			t.Errorf("%.40s: got %.200v with %d bytes of memory, want %s", body, err, used, c.want)

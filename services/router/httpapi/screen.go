@@ -17,7 +17,7 @@ import (
 
 // screen rejects requests of browsers. It reads the complete body before the gRPC call
 // starts, and rejects bodies that are too large or too slow. The limits are lower for
-// callers without a valid API key, because the gRPC server rejects their calls anyway.
+// callers without a valid API key, because the interceptors reject their calls anyway.
 type screen struct {
 	next   http.Handler
 	refuse func(http.ResponseWriter, *http.Request, error) // responds in place of next
@@ -69,7 +69,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case err != nil: // the caller needs to hear about its key first
 		empty := r.Clone(r.Context())
 		empty.Body = http.NoBody
-		rejectBody(w, r, within, func() { s.next.ServeHTTP(ignoreErrors{w, func() {}}, empty) })
+		rejectBody(w, r, within, func() { s.next.ServeHTTP(w, empty) })
 		return
 	}
 
@@ -88,7 +88,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if known && r.URL.Path != publishPath { // the most frequent request has no list, and saves this copy
 		r = r.WithContext(context.WithValue(r.Context(), shareKey{}, memory))
 	}
-	s.next.ServeHTTP(ignoreErrors{w, responding}, since(r, began))
+	s.next.ServeHTTP(announcingWriter{w, responding}, since(r, began))
 }
 
 // keepForResponse lets a claim last until its response is sent, which can be far larger than the request. A caller
@@ -126,27 +126,21 @@ func (s *screen) knows(r *http.Request) bool {
 	return s.access.Open() || s.access.Knows(r.Header.Get("Authorization"))
 }
 
-// ignoreErrors ignores write errors, because the gateway would log each client that
-// disconnects. The call ends anyway, because net/http cancels its context.
-type ignoreErrors struct {
+// announcingWriter calls responding before each write, which can wait for the client.
+type announcingWriter struct {
 	http.ResponseWriter
 
-	responding func() // called before each write, which can wait for the client
+	responding func()
 }
 
 // Write implements [http.ResponseWriter].
-func (w ignoreErrors) Write(text []byte) (int, error) {
+func (w announcingWriter) Write(text []byte) (int, error) {
 	w.responding()
-	_, _ = w.ResponseWriter.Write(text)
-	return len(text), nil
+	return w.ResponseWriter.Write(text)
 }
 
-// FlushError is called by [http.ResponseController].
-func (w ignoreErrors) FlushError() error {
-	w.responding()
-	_ = http.NewResponseController(w.ResponseWriter).Flush()
-	return nil
-}
+// Unwrap is called by [http.ResponseController].
+func (w announcingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // fromPage reports whether a web page sent the request. Otherwise any web site could
 // publish through a router that runs on the machine of its visitor. Sec-Fetch-Site is

@@ -61,7 +61,7 @@ func cause(err *json.SyntaxError, before, rest []byte) string {
 	return err.Error()
 }
 
-// checkText rejects bytes that are not UTF-8, as gRPC would. The gateway copies the parameters of a URL into a
+// checkText rejects bytes that are not UTF-8, as gRPC would. The parameters of a URL are copied into a
 // request unchecked.
 func checkText(m proto.Message) error {
 	for field, value := range m.ProtoReflect().Range {

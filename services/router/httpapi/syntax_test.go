@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
@@ -30,11 +32,11 @@ func TestMistakesInABodyAreNamed(t *testing.T) {
 		`{"payload": {}} {}`:                              "line 1, column 17",
 		"\ufeff" + `{"payload": {"a": 1}}`:                "<nil>",
 	} {
-		var request any = &routerv1.PublishRequest{}
+		var request proto.Message = &routerv1.PublishRequest{}
 		if strings.Contains(body, "messages") {
 			request = &routerv1.PublishBatchRequest{}
 		}
-		if err := newCodec(lines()).Unmarshal([]byte(body), request); !strings.Contains(fmt.Sprint(err), want) {
+		if err := unmarshal([]byte(body), request); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%.50s: got %v, want %s", body, err, want)
 		}
 	}

@@ -2,17 +2,14 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/skein-mesh/skein/internal/telemetry"
 )
@@ -67,16 +64,9 @@ func (begunSpan) Start(ctx context.Context, _ string, options ...trace.SpanStart
 	return ctx, span
 }
 
-// routes has the paths of the API. None has a variable.
-var routes = sync.OnceValue(func() map[string]struct{} { //nolint:gochecknoglobals // a constant
-	var api struct{ Paths map[string]struct{} }
-	_ = json.Unmarshal(OpenAPI, &api) //nolint:musttag // a test reads it too
-	return api.Paths
-})
-
 // routeOf returns the path of a request, or "" if the caller has invented it.
 func routeOf(r *http.Request) string {
-	if _, known := routes()[r.URL.Path]; known {
+	if _, known := routes[r.URL.Path]; known {
 		return r.URL.Path
 	}
 	return ""
@@ -113,17 +103,10 @@ func (s *screen) tracedRefusals(tel *telemetry.Telemetry) func(http.ResponseWrit
 	}
 }
 
-// spanned is false for streams, whose opening the gRPC server records, and for the health checks of load balancers.
+// spanned is false for streams, whose opening an interceptor records, and for the health checks of load balancers.
 func spanned(r *http.Request) bool {
-	if r.URL.Path == "/v1/subscribe" || r.URL.Path == "/v1/presence/watch" {
+	if routes[r.URL.Path].streamRequest != nil {
 		return false
 	}
 	return strings.HasPrefix(r.URL.Path, "/v1/") || r.Header["Traceparent"] != nil
-}
-
-// sendTrace passes the trace of a stream to the services.
-func sendTrace(ctx context.Context, _ *http.Request) metadata.MD {
-	carrier := propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(ctx, carrier)
-	return metadata.New(carrier)
 }

@@ -1,4 +1,4 @@
-package rpc
+package grpccall
 
 import (
 	"context"
@@ -15,9 +15,9 @@ import (
 	"github.com/skein-mesh/skein/internal/telemetry"
 )
 
-// traceOpening gives each stream of a backend a span that ends with the first response. A span
+// TraceOpening gives each stream of a backend a span that ends with the first response. A span
 // is exported when it ends, and the stream can last for days.
-func traceOpening(tracer telemetry.Tracer) grpc.StreamServerInterceptor {
+func TraceOpening(tracer telemetry.Tracer) grpc.StreamServerInterceptor {
 	return func(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		method := strings.TrimPrefix(info.FullMethod, "/")
 		if !strings.HasPrefix(method, "skein.") || telemetry.IsInternal(method) {

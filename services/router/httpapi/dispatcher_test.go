@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
@@ -27,17 +26,23 @@ type anyKey struct{}
 func (anyKey) Open() bool        { return false }
 func (anyKey) Knows(string) bool { return true }
 
-func TestEachUnaryRoutePassesTheChecksWithoutAConnection(t *testing.T) {
+func TestEachRoutePassesTheChecks(t *testing.T) {
 	var checked []string
-	chain, err := grpccall.NewChain(grpccall.Unary(
-		func(ctx context.Context, _ any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
-			from, _ := peer.FromContext(ctx)
-			key := strings.Join(metadata.ValueFromIncomingContext(ctx, "authorization"), ",")
-			if outgoing, _ := metadata.FromOutgoingContext(ctx); key != "Bearer k" || len(outgoing) > 0 {
-				t.Errorf("%s: has the key %q, and would pass on %v", info.FullMethod, key, outgoing)
-			}
-			checked = append(checked, info.FullMethod+" from "+from.Addr.String())
-			return nil, status.Error(codes.PermissionDenied, "no")
+	check := func(ctx context.Context, method string) error {
+		from, _ := peer.FromContext(ctx)
+		key := strings.Join(metadata.ValueFromIncomingContext(ctx, "authorization"), ",")
+		if outgoing, _ := metadata.FromOutgoingContext(ctx); key != "Bearer k" || len(outgoing) > 0 {
+			t.Errorf("%s: has the key %q, and would pass on %v", method, key, outgoing)
+		}
+		checked = append(checked, method+" from "+from.Addr.String())
+		return status.Error(codes.PermissionDenied, "no")
+	}
+	chain, err := grpccall.NewChain(
+		grpccall.Unary(func(ctx context.Context, _ any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
+			return nil, check(ctx, info.FullMethod)
+		}),
+		grpccall.Stream(func(_ any, stream grpc.ServerStream, info *grpc.StreamServerInfo, _ grpc.StreamHandler) error {
+			return check(stream.Context(), info.FullMethod)
 		}))
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +60,6 @@ func TestEachUnaryRoutePassesTheChecksWithoutAConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.conn.Close()
 
 	var api struct{ Paths map[string]map[string]any }
 	if err := json.Unmarshal(OpenAPI, &api); err != nil {
@@ -65,9 +69,6 @@ func TestEachUnaryRoutePassesTheChecksWithoutAConnection(t *testing.T) {
 		method := http.MethodPost
 		if methods["get"] != nil {
 			method = http.MethodGet
-		}
-		if !spanned(httptest.NewRequest(method, path, nil)) { // a stream, or no call
-			continue
 		}
 
 		checked = nil
@@ -83,9 +84,5 @@ func TestEachUnaryRoutePassesTheChecksWithoutAConnection(t *testing.T) {
 		if len(checked) != 2 || checked[0] != checked[1] || !strings.HasSuffix(checked[0], "192.0.2.1:1234") {
 			t.Errorf("%s: checked %q, want the same call twice", path, checked)
 		}
-	}
-
-	if state := s.conn.GetState(); state != connectivity.Idle {
-		t.Errorf("the connection in memory is %s, want it unused", state)
 	}
 }
