@@ -3,13 +3,9 @@ package main
 
 import (
 	"context"
-	"io"
 	"os"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
-
 	"github.com/skein-mesh/skein/internal/assembly"
-	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/internal/rpc"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -18,18 +14,14 @@ import (
 
 const name = "skein-edge"
 
-func main() { os.Exit(assembly.Main(context.Background(), name, run)) }
+func main() { os.Exit(assembly.Main(context.Background(), name, program())) }
 
-func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
-	program := assembly.Program[edge.Config, *edge.Config]{
+func program() assembly.MainFunc {
+	return assembly.Program[edge.Config, *edge.Config]{
 		Defaults: edge.Default, Check: edge.CheckSecrets, Serve: serve,
 		Own:   func(c edge.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config} },
 		Admin: func(c edge.Config) string { return c.Admin },
-	}
-	return program.Run(ctx, conf.Source{
-		Name: name, About: "Accepts client connections and exchanges their messages with the routers.",
-		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
-	})
+	}.Named(name, "Accepts client connections and exchanges their messages with the routers.")
 }
 
 func serve(ctx context.Context, start assembly.Start[edge.Config]) error {

@@ -5,15 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"syscall"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
-
 	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/cluster"
-	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/daemon"
 	"github.com/skein-mesh/skein/internal/dashboard"
 	"github.com/skein-mesh/skein/internal/reload"
@@ -25,18 +21,14 @@ import (
 
 const name = "skein-presence"
 
-func main() { os.Exit(assembly.Main(context.Background(), name, run)) }
+func main() { os.Exit(assembly.Main(context.Background(), name, program())) }
 
-func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
-	program := assembly.Program[presence.Config, *presence.Config]{
+func program() assembly.MainFunc {
+	return assembly.Program[presence.Config, *presence.Config]{
 		Defaults: presence.Default, Check: presence.CheckSecrets, Serve: serve,
 		Own:   func(c presence.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} },
 		Admin: func(c presence.Config) string { return c.Admin },
-	}
-	return program.Run(ctx, conf.Source{
-		Name: name, About: "Tracks online users and rebalances the client connections of the edges.",
-		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
-	})
+	}.Named(name, "Tracks online users and rebalances the client connections of the edges.")
 }
 
 func serve(ctx context.Context, start assembly.Start[presence.Config]) error {

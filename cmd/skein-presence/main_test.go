@@ -6,4 +6,4 @@ import (
 	"github.com/skein-mesh/skein/tests/daemontest"
 )
 
-func TestProgram(t *testing.T) { daemontest.Test(t, run) }
+func TestProgram(t *testing.T) { daemontest.Test(t, program()) }

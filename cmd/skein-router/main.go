@@ -3,14 +3,10 @@ package main
 
 import (
 	"context"
-	"io"
 	"os"
-
-	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
 	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/cluster"
-	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/daemon"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/services/router"
@@ -18,18 +14,14 @@ import (
 
 const name = "skein-router"
 
-func main() { os.Exit(assembly.Main(context.Background(), name, run)) }
+func main() { os.Exit(assembly.Main(context.Background(), name, program())) }
 
-func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
-	program := assembly.Program[router.Config, *router.Config]{
+func program() assembly.MainFunc {
+	return assembly.Program[router.Config, *router.Config]{
 		Defaults: router.Default, Check: router.CheckSecrets, Serve: serve,
 		Own:   func(c router.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} },
 		Admin: func(c router.Config) string { return c.Admin },
-	}
-	return program.Run(ctx, conf.Source{
-		Name: name, About: "Orders the messages of topics and sends them to the edges.",
-		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
-	})
+	}.Named(name, "Orders the messages of topics and sends them to the edges.")
 }
 
 func serve(ctx context.Context, start assembly.Start[router.Config]) error {

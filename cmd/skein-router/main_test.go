@@ -10,7 +10,7 @@ import (
 	"github.com/skein-mesh/skein/tests/daemontest"
 )
 
-func TestProgram(t *testing.T) { daemontest.Test(t, run) }
+func TestProgram(t *testing.T) { daemontest.Test(t, program()) }
 
 func TestCheckReportsADeadHandlerAddressOnce(t *testing.T) {
 	for _, address := range []string{"tcp://chat:50051", "grpc://:50051", "grpcs://ada:secret@chat:50051"} {
@@ -21,7 +21,7 @@ func TestCheckReportsADeadHandlerAddressOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		var warnings strings.Builder
-		err := run(t.Context(), []string{"check", "--config", file}, func(string) string { return "" }, &warnings)
+		err := program()(t.Context(), []string{"check", "--config", file}, func(string) string { return "" }, &warnings)
 		const advice = "Use grpc://HOST:PORT"
 		if strings.Count(fmt.Sprint(err), advice) != 1 || strings.Contains(warnings.String(), advice) {
 			t.Errorf("%s: got the error %v and the warnings %q, want the problem only as an error", address, err, &warnings)

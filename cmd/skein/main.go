@@ -6,8 +6,6 @@ import (
 	"context"
 	"os"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
-
 	"github.com/skein-mesh/skein/cmd/skein/cli"
 	"github.com/skein-mesh/skein/internal/rpc"
 	"github.com/skein-mesh/skein/pkg/lifecycle"

@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 
+	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
+
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/reload"
@@ -39,6 +41,13 @@ type Program[C any, P reload.Config[C]] struct {
 	Admin    func(C) string                 // returns the address of the admin port
 	Check    func(context.Context, C) error // reads the files that the options name
 	Serve    func(context.Context, Start[C]) error
+}
+
+// Named returns the program for [Main]. about is the first sentence of its help.
+func (p Program[C, P]) Named(name, about string) MainFunc {
+	return func(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
+		return p.Run(ctx, conf.Source{Name: name, About: about, Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr})
+	}
 }
 
 // Run reads the configuration, with the errors of [conf.Load]. It then serves, unless the first argument is one of

@@ -47,9 +47,9 @@ func SplitHostPort(address string) (host, port string, err error) {
 		return host, port, nil
 	}
 
-	if last := strings.LastIndexByte(address, ':'); last >= 0 {
-		if ip, err := netip.ParseAddr(address[:last]); err == nil && ip.Is6() {
-			return "", "", fmt.Errorf("%.300q is not host:port; an IPv6 address needs brackets: [%s]:%.20s", address, ip, address[last+1:])
+	if before, after, found := strings.CutLast(address, ":"); found {
+		if ip, err := netip.ParseAddr(before); err == nil && ip.Is6() {
+			return "", "", fmt.Errorf("%.300q is not host:port; an IPv6 address needs brackets: [%s]:%.20s", address, ip, after)
 		}
 	}
 	return "", "", fmt.Errorf("%.300q is not host:port", address)
@@ -106,16 +106,4 @@ func listen(ctx context.Context, config *net.ListenConfig, option, address strin
 		return nil, fmt.Errorf("%s: %w", option, err)
 	}
 	return listener, nil
-}
-
-// Loopback reports whether only this machine can reach address, which is "host:port".
-func Loopback(address string) bool {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return false
-	}
-
-	ip := net.ParseIP(host)
-	loopbackIP := ip != nil && ip.IsLoopback()
-	return host == "localhost" || loopbackIP
 }

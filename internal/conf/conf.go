@@ -92,11 +92,10 @@ func (e *Error) Error() string {
 // ExitCode returns the exit code of a program that ends with err: 0 for nil and
 // [ErrHelp], 2 for an [*Error], and 1 for all other errors.
 func ExitCode(err error) int {
-	var bad *Error
-	switch {
+	switch _, invalid := errors.AsType[*Error](err); {
 	case err == nil || errors.Is(err, ErrHelp):
 		return 0
-	case errors.As(err, &bad):
+	case invalid:
 		return 2
 	}
 	return 1

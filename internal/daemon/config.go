@@ -6,6 +6,7 @@ import (
 	"github.com/skein-mesh/skein/internal/cluster/serf"
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/gossipkey"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/internal/rpc"
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/internal/tlsfiles"
@@ -51,7 +52,7 @@ func (c Config) Validate() error {
 		p.Check(err == nil, "grpc-advertise: %w", err)
 	}
 
-	p.Check(c.Insecure || c.Enabled() || cluster.Loopback(c.GRPC),
+	p.Check(c.Insecure || c.Enabled() || hostcheck.Loopback(c.GRPC),
 		"grpc: %s: not a loopback address, and TLS is not configured; "+
 			"set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", c.GRPC)
 	p.Add(c.omissions(), c.Settings.Validate(), c.TLS.Validate(), c.List.Validate(), c.Config.Validate())

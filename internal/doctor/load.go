@@ -172,8 +172,8 @@ func Operator(author string) string {
 	}
 
 	name, _, named := strings.Cut(author, " at ")
-	if port := strings.LastIndexByte(name, ':'); !named && port >= 0 {
-		return name[:port]
+	if !named {
+		name, _, _ = strings.CutLast(name, ":") // the port
 	}
 	return name
 }

@@ -47,6 +47,12 @@ func notLocal(header string) error {
 	return fmt.Errorf("a proxy has forwarded this request (header %s), so it does not count as local", header)
 }
 
+// Loopback reports whether only this machine can reach address, which is "host:port".
+func Loopback(address string) bool {
+	host, _, err := net.SplitHostPort(address)
+	return err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback())
+}
+
 // OverLoopback reports whether both ends of a request's connection have loopback addresses. The caller's address is
 // not enough, because the sidecar of a service mesh can call the address of its pod from 127.0.0.6.
 func OverLoopback(r *http.Request) bool {

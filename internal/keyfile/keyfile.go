@@ -118,8 +118,8 @@ func Secret(path string) (string, error) {
 func CutOff(path string) (bool, error) {
 	data, err := Read(path)
 	text := comment.ReplaceAllString(Text(data), "")
-	last := strings.LastIndex(text, "-----BEGIN")
-	return last >= 0 && !endOfBlock.MatchString(text[last:]), err
+	_, block, begun := strings.CutLast(text, "-----BEGIN")
+	return begun && !endOfBlock.MatchString(block), err
 }
 
 var endOfBlock = regexp.MustCompile(`-----END [A-Z0-9 ]+-----`)

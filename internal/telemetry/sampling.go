@@ -32,17 +32,17 @@ type TopicRatio struct {
 
 // ParseTopicRatio parses "TOPIC=RATIO". The topic may contain equals signs.
 func ParseTopicRatio(text string) (TopicRatio, error) {
-	i := strings.LastIndexByte(text, '=')
-	if i < 0 {
+	topics, number, found := strings.CutLast(text, "=")
+	if !found {
 		return TopicRatio{}, fmt.Errorf("%.80q is not TOPIC=RATIO, such as room:*=0.5", text)
 	}
 
-	ratio, err := strconv.ParseFloat(text[i+1:], 64)
+	ratio, err := strconv.ParseFloat(number, 64)
 	if err != nil {
-		return TopicRatio{}, fmt.Errorf("%.80q: %.20q is not a number from 0 to 1", text, text[i+1:])
+		return TopicRatio{}, fmt.Errorf("%.80q: %.20q is not a number from 0 to 1", text, number)
 	}
 
-	r := TopicRatio{Topics: text[:i], Ratio: ratio}
+	r := TopicRatio{Topics: topics, Ratio: ratio}
 	return r, r.Validate()
 }
 

@@ -282,7 +282,7 @@ func (l *lookup) find(t *jwt.Token) (any, error) {
 
 	// The last candidate needs no check here, because package jwt verifies the returned key.
 	// That package can also try several keys, but does not report which one matched.
-	signed := t.Raw[:strings.LastIndexByte(t.Raw, '.')]
+	signed, _, _ := strings.CutLast(t.Raw, ".")
 	for i, k := range candidates {
 		l.key = k
 		if i == len(candidates)-1 || t.Method.Verify(signed, t.Signature, k.material) == nil {

@@ -6,6 +6,7 @@
 package ring
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -36,17 +37,8 @@ type Ring struct {
 // the later incarnation counts.
 func New(members ...Member) Ring {
 	sorted := slices.Clone(members)
-	slices.SortFunc(sorted, func(a, b Member) int {
-		if a.ID != b.ID {
-			if a.ID < b.ID {
-				return -1
-			}
-			return 1
-		}
-		if a.Incarnation > b.Incarnation { // the later one first, so that compaction keeps it
-			return -1
-		}
-		return 1
+	slices.SortFunc(sorted, func(a, b Member) int { // the later incarnation first, so that compaction keeps it
+		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(b.Incarnation, a.Incarnation))
 	})
 	sorted = slices.CompactFunc(sorted, func(a, b Member) bool { return a.ID == b.ID })
 

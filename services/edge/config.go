@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/gossipkey"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/internal/tlsfiles"
@@ -206,7 +207,7 @@ func (c Config) validatePlaintext() error {
 	for _, source := range sources {
 		static, _ := source.Strategy.(seeds.Static)
 		for _, address := range static {
-			if !cluster.Loopback(address) {
+			if !hostcheck.Loopback(address) {
 				errs = append(errs, fmt.Errorf("routers: %s: %w", address, tlsfiles.ErrPlaintext))
 			}
 		}

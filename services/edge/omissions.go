@@ -6,6 +6,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/conf"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 )
 
 // omissions returns the decisions about access that the sources of c leave out. Each namespace reports its own.
@@ -15,7 +16,7 @@ func (c Config) omissions() error {
 	// Without the option, skein serve has no namespaces, and the other programs have those that open every topic.
 	hasOpenDefault := c.Omits("namespaces") && len(c.Namespaces) > 0
 	_, _, invalid := cluster.SplitHostPort(c.Listen) // that has an error of its own
-	exposed := invalid == nil && !cluster.Loopback(c.Listen)
+	exposed := invalid == nil && !hostcheck.Loopback(c.Listen)
 	localTrial := (c.Demo || c.Development) && !exposed
 	if hasOpenDefault && !localTrial {
 		all = append(all, conf.OmissionError{

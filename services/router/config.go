@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/daemon"
 	"github.com/skein-mesh/skein/internal/handleraddr"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/services/router/internal/api"
 	"github.com/skein-mesh/skein/services/router/internal/attach"
@@ -90,7 +91,7 @@ func (c Config) validateHTTP() error {
 	if _, _, err := cluster.SplitHostPort(c.HTTP); err != nil {
 		return fmt.Errorf("http: %w", err)
 	}
-	exposed := !c.Insecure && !c.Enabled() && !cluster.Loopback(c.HTTP)
+	exposed := !c.Insecure && !c.Enabled() && !hostcheck.Loopback(c.HTTP)
 	if exposed {
 		return fmt.Errorf("http: %s: not a loopback address, and TLS is not configured; "+
 			"set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", c.HTTP)

@@ -21,7 +21,7 @@ import (
 
 // Program is the function that main calls with the arguments, environment and standard
 // error of the process.
-type Program func(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error
+type Program = func(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error
 
 // Test starts run on free ports, stops it, and calls it with invalid arguments.
 func Test(t *testing.T, run Program) {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/dashboard"
 	"github.com/skein-mesh/skein/internal/dashboard/settings"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/presence"
@@ -61,7 +61,7 @@ func runDashboard(ctx context.Context, out *output.Printer, api *command.Client,
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
-	if !api.Insecure && !cluster.Loopback(listener.Addr().String()) {
+	if !api.Insecure && !hostcheck.Loopback(listener.Addr().String()) {
 		_ = listener.Close() // not used
 		return fmt.Errorf("listen: %s: other machines would connect without TLS; use a loopback address such as 127.0.0.1:6002, or --insecure if you trust the network", f.listen)
 	}
@@ -107,7 +107,7 @@ func runDashboard(ctx context.Context, out *output.Printer, api *command.Client,
 // localDemo reports whether this is the dashboard of deploy/compose/compose.yaml, and only its machine can reach
 // that fleet. A container cannot see where its ports are published, so the file passes on its own variables.
 func localDemo(getenv func(string) string) bool {
-	return cluster.Loopback(getenv("SKEIN_PUBLISH")) && cluster.Loopback(getenv("SKEIN_PUBLISH_DASHBOARD")) &&
+	return hostcheck.Loopback(getenv("SKEIN_PUBLISH")) && hostcheck.Loopback(getenv("SKEIN_PUBLISH_DASHBOARD")) &&
 		getenv("SKEIN_TRUSTED_PROXIES") == ""
 }
 

@@ -109,9 +109,8 @@ func readPayload(env *command.Env, arg string) ([]byte, error) {
 func checkObject(payload []byte) error {
 	var object map[string]json.RawMessage
 	err := json.Unmarshal(payload, &object)
-	var syntax *json.SyntaxError
-	switch {
-	case errors.As(err, &syntax):
+	switch syntax, malformed := errors.AsType[*json.SyntaxError](err); {
+	case malformed:
 		return fmt.Errorf("payload: not JSON: %w at byte %d", err, syntax.Offset)
 	case err != nil || object == nil:
 		return fmt.Errorf("payload: must be a JSON object such as {\"body\":\"hello\"}, got %.40s", bytes.TrimSpace(payload))

@@ -31,12 +31,9 @@ const (
 var errEmpty = errors.New("no addresses found")
 
 func classify(err error) reason {
-	var (
-		lookup  *net.DNSError
-		network *net.OpError
-		exit    *exec.ExitError
-	)
-	isLookup := errors.As(err, &lookup)
+	lookup, isLookup := errors.AsType[*net.DNSError](err)
+	_, isNetwork := errors.AsType[*net.OpError](err)
+	_, isExit := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
 		return none
@@ -50,9 +47,9 @@ func classify(err error) reason {
 		return notFound
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, kube.ErrForbidden):
 		return forbidden
-	case errors.As(err, &exit):
+	case isExit:
 		return failed
-	case isLookup, errors.As(err, &network):
+	case isLookup, isNetwork:
 		return unreachable
 	}
 	return other

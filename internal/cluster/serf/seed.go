@@ -107,8 +107,8 @@ func (d *seed) run(ctx context.Context) {
 func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 	d.record(func(latest *contact) { latest.next = time.Now() })
 	addresses, err := d.resolve(ctx)
-	var dns *net.DNSError
-	timedOut := errors.As(err, &dns) && dns.IsTimeout
+	dns, isLookup := errors.AsType[*net.DNSError](err)
+	timedOut := isLookup && dns.IsTimeout
 	c = contact{complete: true, missing: len(addresses) == 0, unresponsive: timedOut}
 
 	errs := make([]error, len(addresses))

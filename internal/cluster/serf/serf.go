@@ -31,6 +31,7 @@ import (
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/cluster/seeds"
 	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/wait"
@@ -228,7 +229,7 @@ func (s *Serf) Gossip() *cluster.Gossip {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return &cluster.Gossip{
-		Encrypted: s.config.Given(), Loopback: cluster.Loopback(s.config.Gossip),
+		Encrypted: s.config.Given(), Loopback: hostcheck.Loopback(s.config.Gossip),
 		OnlyTCP: s.onlyTCP, SameID: s.twins.lasting(),
 	}
 }

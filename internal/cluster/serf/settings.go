@@ -11,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/gossipkey"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 )
 
 // Settings contains the options of a program that gossips.
@@ -60,7 +61,7 @@ func (s Settings) Validate() error {
 	case s.Given() || s.Auth == gossipkey.None:
 	case s.Auth != "":
 		p.Add(fmt.Errorf("fleet-auth: %s needs a gossip key; %s", s.Auth, needsKey))
-	case !cluster.Loopback(s.Gossip):
+	case !hostcheck.Loopback(s.Gossip):
 		p.Add(fmt.Errorf("gossip: %s: not a loopback address, so anybody could join the fleet; %s", s.Gossip, needsKey))
 	}
 	return p.Err()

@@ -10,6 +10,7 @@ import (
 	"github.com/skein-mesh/skein/internal/apikey"
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/conf"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 )
 
 // Dashboard configures the dashboard of a presence instance.
@@ -54,7 +55,7 @@ func (o Dashboard) Validate(p Protection) error {
 	check(o.URL == "" || isOrigin(o.URL),
 		"dashboard-url: %q must have a scheme and a host, and no path, such as https://skein.example.com", o.URL)
 
-	public := o.URL != "" || !cluster.Loopback(o.Address)
+	public := o.URL != "" || !hostcheck.Loopback(o.Address)
 	check(!public || p.Insecure || strings.HasPrefix(o.URL, "https://"),
 		"dashboard: %s: other machines can reach it without TLS; set dashboard-url to the https URL of a proxy, or set insecure if you trust the network", o.Address)
 	check(!public || p.APIKeys || o.Issuer != "",
@@ -140,11 +141,11 @@ func (o Dashboard) Warnings() []conf.Warning {
 
 // cutRule splits a rule at the last =, because values can contain it.
 func cutRule(rule string) (value, scope string) {
-	i := strings.LastIndex(rule, "=")
-	if i < 0 {
+	value, scope, found := strings.CutLast(rule, "=")
+	if !found {
 		return "", ""
 	}
-	return rule[:i], rule[i+1:]
+	return value, scope
 }
 
 // Origin returns the origin of pages behind a proxy; empty without one.

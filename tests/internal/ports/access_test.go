@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skein-mesh/skein/internal/cluster"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/tests/namespaces"
 	"github.com/skein-mesh/skein/tests/process"
 )
@@ -85,7 +85,7 @@ func (f *fleet) judgeAddress(t *testing.T, column, address string) {
 	t.Helper()
 	cell := f.row[column]
 	isOpen := cell == anybody || cell == thisMachine
-	if isOpen && cluster.Loopback(address) != (cell == thisMachine) {
+	if isOpen && hostcheck.Loopback(address) != (cell == thisMachine) {
 		t.Errorf("%s is at %s, but the table says %q", column, address, cell)
 	}
 }

@@ -136,8 +136,8 @@ func libpqForm(text string) (string, error) {
 
 	rest := text[len(scheme):]
 	// If a password has an unescaped delimiter, its rest would become the host or the database, which errors quote.
-	at := strings.LastIndex(rest, "@")
-	ambiguous := at >= 0 && strings.ContainsAny(rest[:at], "@/?#") && !atInQuery.MatchString(rest)
+	login, _, hasLogin := strings.CutLast(rest, "@")
+	ambiguous := hasLogin && strings.ContainsAny(login, "@/?#") && !atInQuery.MatchString(rest)
 	if ambiguous {
 		return "", errors.New("the URL is ambiguous; in names and passwords, write @ as %40, / as %2F, ? as %3F and # as %23")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/grpccall"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/internal/pump"
 	"github.com/skein-mesh/skein/internal/rpc"
 )
@@ -69,7 +70,7 @@ func (p *plan) ownFiles() int {
 }
 
 // local reports whether only this machine can reach the public port.
-func (n *network) local() bool { return cluster.Loopback(n.clients.Addr().String()) }
+func (n *network) local() bool { return hostcheck.Loopback(n.clients.Addr().String()) }
 
 // dial connects to a service of this process, by its id or its address.
 func (n *network) dial(address string) (*grpc.ClientConn, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/conf"
 	"github.com/skein-mesh/skein/internal/dashboard/settings"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/tlsfiles"
 	"github.com/skein-mesh/skein/services/edge"
@@ -105,7 +106,7 @@ func (p *plan) unsigned() []conf.Warning {
 			return false
 		}
 		isHTTP := u.Scheme == "http" || u.Scheme == "https"
-		return isHTTP && cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
+		return isHTTP && hostcheck.Loopback(net.JoinHostPort(u.Hostname(), ""))
 	})
 
 	hasSecret := len(p.router.HandlerSecret) > 0 || p.router.HandlerSecretFile != ""
@@ -121,5 +122,5 @@ func (p *plan) unsigned() []conf.Warning {
 // exposed reports whether other machines can reach a valid address.
 func exposed(address string) bool {
 	_, _, err := cluster.SplitHostPort(address)
-	return err == nil && !cluster.Loopback(address)
+	return err == nil && !hostcheck.Loopback(address)
 }

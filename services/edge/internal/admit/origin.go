@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/cluster"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/services/edge/internal/transport"
 )
 
@@ -153,7 +153,7 @@ func (o *origins) allowsOwn(from site, requested *url.URL) bool {
 
 // loopback reports whether a host is this machine. During development, tools open pages
 // at localhost, while the URL of the socket contains 127.0.0.1.
-func loopback(host string) bool { return cluster.Loopback(net.JoinHostPort(host, "")) }
+func loopback(host string) bool { return hostcheck.Loopback(net.JoinHostPort(host, "")) }
 
 // match compares hosts case-sensitively, as Phoenix does, because browsers send them in
 // lower case.

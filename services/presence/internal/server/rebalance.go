@@ -190,8 +190,8 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 
 // refusal converts the error of a rejected request to a gRPC status.
 func refusal(err error) error {
-	var refused *overrides.Error
-	if !errors.As(err, &refused) {
+	refused, ok := errors.AsType[*overrides.Error](err)
+	if !ok {
 		return err
 	}
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/conf"
+	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/webhook"
 )
@@ -114,7 +114,7 @@ func (c Config) Unprotected(withCA bool) []conf.Warning {
 		if u, ok := httpURL(target); ok {
 			anyURL = true
 			plain = plain || u.Scheme == "http"
-			remote = remote || !cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
+			remote = remote || !hostcheck.Loopback(net.JoinHostPort(u.Hostname(), ""))
 		}
 	}
 
