@@ -80,7 +80,7 @@ type source struct{ option, path string }
 func (c Config) sources() []source {
 	var all []source
 	for _, path := range c.Keys {
-		// A configuration that 0.15.0 can run too has its secrets in both options. See package previous.
+		// A configuration that 0.15.0 can run too has its secrets in both options. See tests/compat/README.md.
 		if !slices.Contains(c.Secrets, path) {
 			all = append(all, source{keysOption, path})
 		}
