@@ -1,4 +1,4 @@
-# Publishes the release of a tag. docs/releases.md runs the same targets on any machine.
+# Publishes the release of a tag. CONTRIBUTING.md runs the same targets on any machine.
 name: Release
 
 on:

@@ -21,12 +21,12 @@ var (
 	UnreachableOwner    = fault("unreachable-owner", trouble, 5*time.Second, "skeinrouterunreachable")
 	UnreachablePresence = fault("unreachable-presence", trouble, 5*time.Second, "skeinprocessdown")
 	ViewDisagreement    = fault("view-disagreement", trouble, 10*time.Second, "skeinviewsdisagree")
-	FleetSplit          = fault("fleet-split", trouble, 0, "reference/rare-failures.md#a-router-is-outside-its-fleet")
-	RouterCutOff        = fault("router-cut-off", trouble, 0, "reference/rare-failures.md#isolated-routers")
-	RouterUnknown       = fault("router-unknown", trouble, 0, "reference/addresses.md")
+	FleetSplit          = fault("fleet-split", trouble, 0, "reference/delivery-exceptions.md#a-router-is-outside-its-fleet")
+	RouterCutOff        = fault("router-cut-off", trouble, 0, "reference/delivery-exceptions.md#isolated-routers")
+	RouterUnknown       = fault("router-unknown", trouble, 0, "deploy.md#advertised-addresses")
 	RouterAbsent        = fault("router-absent", notice, 0, "troubleshooting.md#clients-refetch-after-a-machine-was-lost")
-	OtherCluster        = fault("other-cluster", notice, 0, "security.md#several-fleets")
-	GossipWithoutUDP    = fault("gossip-without-udp", notice, 5*time.Second, "security.md#ports")
+	OtherCluster        = fault("other-cluster", notice, 0, "security.md#keep-staging-and-production-apart")
+	GossipWithoutUDP    = fault("gossip-without-udp", notice, 5*time.Second, "security.md#ports-and-the-firewall")
 	GossipWithoutKey    = fault("gossip-without-key", notice, 5*time.Second, "security.md#gossip-keys")
 	ClockSkew           = fault("clock-skew", notice, 5*time.Second, "runbook.md#skeindeliveryslow")
 	MixedVersions       = fault("mixed-versions", notice, 10*time.Minute, "upgrading.md#rolling-upgrade")
@@ -37,7 +37,7 @@ var (
 
 // Faults of clients and load.
 var (
-	StepFails         = fault("step-fails", trouble, 0, "following-a-message")
+	StepFails         = fault("step-fails", trouble, 0, failingStep)
 	EdgeNotReady      = fault("edge-not-ready", notice, 10*time.Second, "skeinedgenotready")
 	EdgeFull          = fault("edge-full", trouble, 2*time.Second, "skeinedgefull")
 	EdgeSlow          = fault("edge-slow", trouble, 2*time.Second, "skeindeliveryslow")
@@ -61,7 +61,7 @@ var (
 	CertificateExpires  = fault("certificate-expires", notice, 0, "skeincertificateexpires")
 	CertificateRejected = fault("certificate-rejected", notice, 0, "rotate-secrets.md#certificates")
 	CertificateUnfit    = fault("certificate-unfit", trouble, 0, "rotate-secrets.md#certificates")
-	TokenKeyFile        = fault("token-key-file", notice, 0, "rotate-secrets.md#token-keys")
+	TokenKeyFile        = fault("token-key-file", notice, 0, "rotate-secrets.md#token-keys-jwt-secrets")
 )
 
 // Faults of the backend.
@@ -70,7 +70,7 @@ var (
 	HandlerCrashes = fault("handler-crashes", notice, 0, "skeinhandlerfails")
 	EventsDelayed  = fault("events-delayed", notice, 0, "events.md#delivery")
 	OutboxFailing  = fault("outbox-failing", trouble, 0, "skeinoutboxstalls")
-	OutboxWaiting  = fault("outbox-waiting", trouble, 0, "reference/outbox.md#two-fleets-on-one-database")
+	OutboxWaiting  = fault("outbox-waiting", trouble, 0, "outbox.md#two-fleets-on-one-database")
 	OutboxPublic   = fault("outbox-public", trouble, 0, "outbox.md#set-it-up")
 	TriggerAltered = fault("trigger-altered", trouble, 0, alteredFunction)
 )
@@ -81,8 +81,8 @@ var (
 	HistoryStoreShared = fault("history-store-shared", trouble, 0, "redis.md#several-fleets-on-one-server")
 	HistoryStoreEvicts = fault("history-store-evicts", notice, 0, "redis.md#memory-and-load")
 	HistoryWaitLow     = fault("history-wait-low", notice, 0, "redis.md#replicas")
-	SearchRefused      = fault("history-search-refused", trouble, 0, "reference/reloading.md#histories")
-	RouterStandby      = fault("router-standby", notice, 0, "reference/rare-failures.md#some-routers-cannot-reach-redis")
+	SearchRefused      = fault("history-search-refused", trouble, 0, "reload.md#histories")
+	RouterStandby      = fault("router-standby", notice, 0, "reference/delivery-exceptions.md#some-routers-cannot-reach-redis")
 	SiteCutOff         = fault("site-cut-off", trouble, 0, "skeinsitecutoff")
 	SiteNameReused     = fault("site-name-reused", trouble, 5*time.Second, "sites.md")
 	SiteUnknownFormat  = fault("site-unknown-format", trouble, 0, "upgrading.md#stored-formats")
@@ -97,11 +97,11 @@ var (
 			headline("Nothing has failed here, but another copy of skein serve seems to share the clients")
 
 	// Only a process of 0.15.0 reports it. The operator may have chosen this text.
-	DoubtfulSecret = note("doubtful-secret", notice, 0, "rotate-secrets.md#text-that-is-no-secret").
+	DoubtfulSecret = note("doubtful-secret", notice, 0, "rotate-secrets.md#if-a-secret-is-rejected").
 			headline("Nothing has failed, but others may be able to guess a secret")
 
 	// The demo of Compose has such keys on purpose, and scripts wait until doctor succeeds there.
-	ExampleKey = note("example-key", notice, 0, "rotate-secrets.md#example-keys").
+	ExampleKey = note("example-key", notice, 0, "rotate-secrets.md#replace-the-example-keys").
 			headline("Nothing has failed, but public example keys are in use, so this is not safe for production")
 
 	// A process may be meant to allow more than the others.
@@ -113,7 +113,7 @@ var (
 				headline("Nothing has failed, but a handler's response probably has another effect than intended")
 
 	// The fleet has recovered, and the cause lies outside of it.
-	ProcessPaused = note("process-paused", notice, 0, "slow-machines.md").
+	ProcessPaused = note("process-paused", notice, 0, "troubleshooting.md#slow-machines-and-pauses").
 			headline("Nothing is failing now, but a process was paused for long enough to affect clients")
 
 	// The fleet is complete again, or has become smaller for good.
@@ -130,18 +130,18 @@ var (
 
 	// An application may limit its users on purpose.
 	HandlerShedsLoad = note("handler-sheds-load", notice, 0,
-		"reference/handler-calls.md#rate-limiting-in-your-app")
+		"reference/handler-calls.md#what-the-client-sees")
 
 	// The handler works, and a deployment of the app can cause this.
 	HandlerDropsCalls = note("handler-drops-calls", notice, 0,
-		"reference/handler-calls.md#dropped-calls").
+		"reference/handler-calls.md#what-the-client-sees").
 		headline("Nothing fails now, but a handler has closed connections without answering their pushes")
 
 	// Managed services forbid this check, and their users cannot change that.
 	HistoryWaitUnchecked = note("history-wait-unchecked", notice, 0, "redis.md#managed-services")
 
 	// Any visitor can cause these, with a wrong request or a burst.
-	StepRefuses     = note("step-refuses", notice, 0, "following-a-message")
+	StepRefuses     = note("step-refuses", notice, 0, failingStep)
 	ClientsRejected = note("clients-rejected", trouble, 0,
 		"troubleshooting.md#clients-cannot-connect").
 		headline("The processes are healthy, but edges have rejected many clients in the last minute")
@@ -202,6 +202,7 @@ const (
 	trouble = fleetv1.Level_LEVEL_TROUBLE // clients are affected, or will be soon
 
 	otherProblems   = "problems-without-an-alert"
+	failingStep     = "troubleshooting.md#find-the-step-that-fails"
 	ignoredSettings = "troubleshooting.md#a-setting-has-no-effect"
 	alteredFunction = "reference/triggers.md#an-altered-function"
 	chosenGroup     = "blue-green.md#which-group-serves"

@@ -119,7 +119,7 @@ func TestEachEventFollowsTheRulesInEachState(t *testing.T) {
 }
 
 func TestManualHasTheRules(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/rollouts.md")
+	page, err := os.ReadFile("../../docs/blue-green.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func TestManualHasTheRules(t *testing.T) {
 		table += fmt.Sprintf("| %s | %s | %s | %s |\n", r.State, r.Event, r.Chosen, r.Next)
 	}
 	if !strings.Contains(string(page), "\n\n"+table+"\n") {
-		t.Errorf("docs/reference/rollouts.md lacks this table:\n%s", table)
+		t.Errorf("docs/blue-green.md lacks this table:\n%s", table)
 	}
 }
 

@@ -93,7 +93,11 @@ const longestDefault = 40
 func (e *entry) row() string {
 	defaults := e.byProgram(func(o *option) string { return display.CodeSpan(o.shown()) })
 	meanings := e.meanings()
-	if slices.ContainsFunc(e.uses, func(u use) bool { return len(u.option.shown()) > longestDefault }) {
+
+	switch {
+	case e.uses[0].option.mustBeStated(): // programs reject its open default wherever that would matter
+		defaults = "**required**"
+	case slices.ContainsFunc(e.uses, func(u use) bool { return len(u.option.shown()) > longestDefault }):
 		meanings += "<br>**Default:** " + defaults
 		defaults = "see Meaning"
 	}

@@ -47,6 +47,19 @@ func TestCatalogSaysWhereProgramsDiffer(t *testing.T) {
 	}
 }
 
+type guarded struct {
+	Connect string `conf:"connect" stated:"true" usage:"who may connect"`
+}
+
+func (*guarded) Validate() error { return nil }
+
+func TestCatalogShowsNoOpenDefault(t *testing.T) {
+	got := Catalog(Program{Name: "g", Configs: []Config{&guarded{Connect: "open"}}})
+	if want := "| g | **required** | who may connect |"; !strings.Contains(got, want) {
+		t.Errorf("no\n%s\nin\n%s", want, got)
+	}
+}
+
 func TestCatalogOmitsFlagsThatNoFileHas(t *testing.T) {
 	for _, noFile := range []bool{false, true} {
 		got := Catalog(

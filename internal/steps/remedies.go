@@ -71,7 +71,7 @@ var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
 	{Connect, "path", anybody, `Give the client the path of the mount, as in new Socket("/socket"); it adds /websocket itself. The proxy must not change the path.`},
 	{Connect, "wrong_port", anybody, "Send clients to the address in the option listen."},
 	{Connect, "user_limit|address", usual, "Let each page open only one socket, or raise this limit. Behind a proxy, all clients may seem to have one address."},
-	{Connect, "", anybody, "Correct the client, the proxy or the option that the cause names. docs/runbook.md#clients-cannot-connect explains each reason."},
+	{Connect, "", anybody, "Correct the client, the proxy or the option that the cause names. docs/troubleshooting.md#clients-cannot-connect explains each reason."},
 
 	{Join, "closed_internal", anybody, "Let vsn in the URL of the client match its serializer. " +
 		"A proxy or CDN must forward the query string; see docs/load-balancers.md#settings."},

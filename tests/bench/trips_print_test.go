@@ -33,7 +33,7 @@ func (r *tripResults) add(name string, limits []float64) {
 	r.lines = append(r.lines, line)
 }
 
-// printTrips prints the tables as docs/performance.md has them.
+// printTrips prints the tables as README.md has them.
 func printTrips(tables []*tripResults) {
 	var out strings.Builder
 	fmt.Fprintf(&out, "\nRound trips of %s\n%s", *roundTrip, inherited())

@@ -23,7 +23,7 @@ const makeStub = `#!/bin/sh
 [ "$*" = release ] && HOME=$OWN_HOME exec "$ROOT/.ci/release" "$DIST" linux/amd64
 `
 
-// release creates a signed release and verifies it, with the commands of docs/releases.md.
+// release creates a signed release and verifies it, with the commands of CONTRIBUTING.md.
 func release(t *testing.T) string {
 	t.Helper()
 	home := t.TempDir()
@@ -35,7 +35,7 @@ func release(t *testing.T) string {
 		t.Fatal(err)
 	}
 	script := "set -eu\n"
-	for _, block := range regexp.MustCompile("(?s)```sh\n(ssh-keygen.*?)```").FindAllStringSubmatch(read(t, filepath.Join(root, "docs/releases.md")), -1) {
+	for _, block := range regexp.MustCompile("(?s)```sh\n(ssh-keygen.*?)```").FindAllStringSubmatch(read(t, filepath.Join(root, "CONTRIBUTING.md")), -1) {
 		script += block[1] + "cd \"$DIST\"\n"
 	}
 	from, err := filepath.Abs(root)

@@ -41,7 +41,10 @@ func find(t *testing.T, blocks []block, r ref) block {
 func read(t *testing.T) []block {
 	t.Helper()
 	var blocks []block
-	for _, pattern := range []string{"README.md", "docs/*.md", "docs/reference/*.md", "examples/*/*.md", "deploy/*/README.md", "tests/bench/README.md"} {
+	patterns := []string{
+		"README.md", "CONTRIBUTING.md", "docs/*.md", "docs/reference/*.md", "examples/*/*.md", "deploy/*/README.md", "tests/bench/README.md",
+	}
+	for _, pattern := range patterns {
 		pages, err := filepath.Glob(filepath.Join(process.Root(), pattern))
 		if err != nil || len(pages) == 0 {
 			t.Fatalf("no page matches %s (%v)", pattern, err)

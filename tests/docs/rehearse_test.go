@@ -31,7 +31,7 @@ func rehearse(t *testing.T, b block) (output string, err error) {
 	mirror(t, dir)
 	replace(t, dir)
 	where := dir
-	if b.page != readme && filepath.Base(b.page) == readme { // commands of this page run in its own folder
+	if strings.HasPrefix(b.page, "deploy/") { // commands of this page run in its own folder
 		where = filepath.Join(dir, filepath.Dir(b.page))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)

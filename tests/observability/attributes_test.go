@@ -13,10 +13,10 @@ import (
 // ownAttribute matches attribute.Int("skein.NAME", and likewise a constant or an argument of package telemetry.
 var ownAttribute = regexp.MustCompile(`(?:attribute\.\w+(?:\(| += )|telemetry\.\w+\([\w.]+, )\s*"(skein\.[\w.]+)"`)
 
-// documented reports whether docs/reference/telemetry.md has a row for an attribute.
+// documented reports whether docs/traces.md has a row for an attribute.
 func documented(t *testing.T, attribute string) bool {
 	t.Helper()
-	page, err := fs.ReadFile(os.DirFS(process.Root()), "docs/reference/telemetry.md")
+	page, err := fs.ReadFile(os.DirFS(process.Root()), "docs/traces.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestTheManualHasEveryAttributeOfSkein(t *testing.T) {
 	}
 	for attribute, path := range found {
 		if !documented(t, attribute) {
-			t.Errorf("docs/reference/telemetry.md lacks the attribute %s of %s", attribute, path)
+			t.Errorf("docs/traces.md lacks the attribute %s of %s", attribute, path)
 		}
 	}
 }

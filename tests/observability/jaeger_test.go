@@ -125,7 +125,7 @@ func (j jaeger) await(t *testing.T, path, name string, attributes ...string) sho
 	})
 	for _, tag := range all[at].Tags {
 		if strings.HasPrefix(tag.Key, "skein.") && !documented(t, tag.Key) {
-			t.Errorf("docs/reference/telemetry.md lacks the attribute %s of %q", tag.Key, name)
+			t.Errorf("docs/traces.md lacks the attribute %s of %q", tag.Key, name)
 		}
 	}
 	return all[at]

@@ -16,7 +16,7 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-// TestWhatARestartOfOneServerCosts checks the table in docs/one-server-operations.md.
+// TestWhatARestartOfOneServerCosts checks docs/one-server.md#downtime-during-a-restart.
 func TestWhatARestartOfOneServerCosts(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t)

@@ -70,25 +70,13 @@ const introduction = "# Runbook\n\n" +
 	"Whatever is wrong, begin with `skein doctor` or the [dashboard](dashboard.md). " +
 	"[Troubleshooting](troubleshooting.md) answers the questions that no alert does.\n"
 
-// otherSections has the headings and anchors to which released programs and pages link.
-const otherSections = `
-## Following a message
-
-Troubleshooting explains [the steps that doctor counts](troubleshooting.md#following-a-message).
-
+// withoutAlert is the section to which doctor and the dashboard link for all checks that have no alert.
+const withoutAlert = `
 ## Problems without an alert
 
 Doctor and the dashboard print a fix with each of these checks. The links explain the background.
 
-%s
-Troubleshooting covers these cases:
-
-- <a id="clients-cannot-connect"></a>[Clients cannot connect](troubleshooting.md#clients-cannot-connect).
-- [A user gets no messages](troubleshooting.md#a-user-gets-no-messages).
-- You want to [check a deployment](troubleshooting.md#checking-a-deployment).
-- [Clients refetch after a machine was lost](troubleshooting.md#clients-refetch-after-a-machine-was-lost). ` +
-	"Doctor reports `vanished-router` at first, then `router-absent`, and later the note `refetch-rounds`. " +
-	"Once the machine is off, `skein confirm-off` ends the rounds and these findings.\n"
+`
 
 func write(w io.Writer, alerts []alert) {
 	fmt.Fprint(w, introduction)
@@ -102,7 +90,7 @@ func write(w io.Writer, alerts []alert) {
 		fmt.Fprintf(w, "```promql\n%s\n```\n", strings.TrimSpace(a.Expr))
 	}
 
-	fmt.Fprintf(w, otherSections, guides())
+	fmt.Fprint(w, withoutAlert, guides())
 }
 
 // guides lists the checks that have no alert.

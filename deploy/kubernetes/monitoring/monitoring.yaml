@@ -170,7 +170,7 @@ spec:
             summary: "routers report different numbers of ready routers"
             runbook_url: docs/runbook.md#skeinrouterviewsdiffer
   
-        # **Means.** A router [drops deliveries or rejects publishes](decisions/0007-full-queues.md). The label `reason` says why:
+        # **Means.** A router drops deliveries or rejects publishes. The label `reason` says why:
         #
         # | reason | cause |
         # |---|---|
@@ -229,7 +229,7 @@ spec:
         # quickly, the edge's own network may be saturated.
         #
         # **Fix.** Send fewer or smaller messages, or add edges. If clients only pause briefly, raise `outbox_bytes`.
-        # [Slow receivers](limits.md#slow-receivers) has the details.
+        # [Slow clients](limits.md#slow-clients) has the details.
         - alert: SkeinSlowClients
           expr: |
             sum by (fleet, instance) (rate(skein_socket_closes_total{reason="slow"}[5m]))

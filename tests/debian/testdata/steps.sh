@@ -102,7 +102,7 @@ server_stays_down_with_invalid_settings() {
 }
 
 server_ends_tls() {
-  block one-server-operations.md SKEIN_PUBLIC_TLS_CERT >>/etc/skein/skein.env
+  block one-server.md SKEIN_PUBLIC_TLS_CERT >>/etc/skein/skein.env
   skein keys certs router presence edge operator public --san skein.internal --san localhost --dir .
   install -D -m 0640 -g skein public.crt /etc/skein/tls/fullchain.pem
   install -m 0640 -g skein public.key /etc/skein/tls/privkey.pem

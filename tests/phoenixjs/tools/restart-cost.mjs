@@ -1,4 +1,4 @@
-// Measures a restart of skein serve with clients of phoenix.js, for docs/reference/one-server-shutdown.md:
+// Measures a restart of skein serve with clients of phoenix.js, for tests/bench/README.md:
 // node restart-cost.mjs [FOLDER ...]. Each folder has a program skein. SKEIN_CLIENTS lists the numbers of clients.
 
 import { fork, spawn } from "node:child_process";
