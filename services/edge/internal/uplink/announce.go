@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -18,6 +19,14 @@ import (
 // immediately. The announcement may repeat an added topic. The result is the same in
 // any order.
 
+// announcement is the progress of one stream.
+type announcement struct {
+	nextBucket    int        // index of the next bucket of topics to announce
+	incremental   bool       // it has only the topics whose owner has changed
+	announcedStep uint64     // its last step; 0 while it is incomplete
+	waiting       []sentJoin // joins that wait for an acknowledgement, by seq
+}
+
 // stepTopics is the approximate maximum number of topics that one step announces. A
 // step always completes its last bucket.
 const stepTopics = 1000
@@ -26,7 +35,7 @@ const stepTopics = 1000
 const buckets = 1024
 
 // topicSet is a set of topics, divided into buckets by hash. A topic never changes its bucket, so an announcement can
-// resume at a bucket although the set has changed in the meantime. It is guarded by the core's mu.
+// resume at a bucket although the set has changed in the meantime.
 type topicSet struct {
 	seed    maphash.Seed
 	buckets [buckets][]string // sorted; a map needs twice the memory
@@ -63,91 +72,76 @@ func (t *topicSet) remove(topic string) bool {
 	return true
 }
 
-// announceAll starts an announcement to every router. The caller holds mu, and must
-// call [core.continueAnnouncing].
-func (c *core) announceAll() {
-	for _, stream := range c.streams {
+// announceAll starts an announcement to every router, after the adopted view has replaced previous. The caller must
+// continue it with [interests.announceStep].
+func (in *interests) announceAll(previous ring.Ring) {
+	in.earlierViews = append(in.earlierViews, previous)
+	for _, stream := range in.fleet.streams {
 		// Changes alone are enough only if the stream has already carried one complete announcement.
 		hasBaseline := stream.incremental || stream.announcedStep > 0
-		hasRouters := c.adopted.hash != 0 // only a reset can express a view without routers
+		hasRouters := in.fleet.adopted.hash != 0 // only a reset can express a view without routers
 		stream.incremental = hasBaseline && hasRouters
-		stream.beginAnnouncement()
+		stream.announcement.restart()
 	}
 
-	c.announceStep()
+	in.announceStep()
 }
 
 // announceTo is announceAll for a new stream.
-func (c *core) announceTo(stream *routerStream) {
-	stream.beginAnnouncement()
-	c.announceStep()
+func (in *interests) announceTo(stream *routerStream) {
+	stream.announcement.restart()
+	in.announceStep()
 }
 
-// beginAnnouncement restarts the announcement with the first bucket. It forgets the waiting joins, because the
-// announcement sends each of them again, to its current owner.
-func (s *routerStream) beginAnnouncement() {
-	s.nextBucket = 0
-	s.announcedStep = 0
-	s.waiting = nil
-}
-
-// continueAnnouncing makes one more step, and leaves any further ones to another goroutine than the stream's receiver.
-func (c *core) continueAnnouncing(fx *effects) { fx.announcing = c.announceStep() }
-
-// announceRest completes all announcements. The caller must not hold mu.
-func (c *core) announceRest() {
-	for more := true; more; {
-		c.mu.Lock()
-		more = c.announceStep()
-		c.mu.Unlock()
-	}
-}
+// restart begins the announcement with the first bucket. It forgets the waiting joins, because the announcement sends
+// each of them again, to its current owner.
+func (a *announcement) restart() { *a = announcement{incremental: a.incremental} }
 
 // announceStep announces the next topics to the routers that have received the fewest
-// buckets. It returns false if all announcements were complete. The caller holds mu.
-func (c *core) announceStep() (more bool) {
+// buckets. It returns false if all announcements were complete.
+func (in *interests) announceStep() (more bool) {
 	// The step ends when it catches up with a stream that is further ahead, so that both share the remaining steps.
 	first, until := buckets, buckets
-	for _, stream := range c.streams {
+	for _, stream := range in.fleet.streams {
 		first = min(first, stream.nextBucket)
 	}
-	for _, stream := range c.streams {
+	for _, stream := range in.fleet.streams {
 		if stream.nextBucket > first {
 			until = min(until, stream.nextBucket)
 		}
 	}
 	if first == buckets {
-		c.earlierViews = nil
+		in.earlierViews = nil
 		return false
 	}
 
 	steps := map[string]*meshv1.Interest{}
-	for id, stream := range c.streams {
+	for id, stream := range in.fleet.streams {
 		if stream.nextBucket == first {
-			steps[id] = &meshv1.Interest{View: c.adopted.hash}
+			steps[id] = &meshv1.Interest{View: in.fleet.adopted.hash}
 		}
 	}
 
 	next := first
 	visited := 0
 	for next < until && visited < stepTopics {
-		for _, topic := range c.topics.buckets[next] {
-			c.addToSteps(topic, steps)
+		for _, topic := range in.topics.buckets[next] {
+			in.addToSteps(topic, steps)
 			visited++
 		}
 		next++
 	}
 
 	for id, step := range steps {
-		c.sendAnnouncement(c.streams[id], step, next)
+		in.sendAnnouncement(in.fleet.streams[id], step, next)
 	}
 	return true
 }
 
 // appendOwners appends the owner of a topic to ids, and then its other owners in the earlier views.
-func (c *core) appendOwners(ids []string, topic string) []string {
-	ids = append(ids, c.adopted.ring.Owner(topic))
-	for _, view := range c.earlierViews {
+func (in *interests) appendOwners(ids []string, topic string) []string {
+	ids = append(ids, in.fleet.adopted.ring.Owner(topic))
+	for _, view := range in.earlierViews {
 		if id := view.Owner(topic); !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
@@ -157,28 +151,28 @@ func (c *core) appendOwners(ids []string, topic string) []string {
 
 // addToSteps adds a topic to the steps of the routers that must learn of it. A topic whose joins wait
 // is always added, because the acknowledgement under this view confirms them.
-func (c *core) addToSteps(topic string, steps map[string]*meshv1.Interest) {
+func (in *interests) addToSteps(topic string, steps map[string]*meshv1.Interest) {
 	var scratch [4]string
-	ids := c.appendOwners(scratch[:0], topic)
+	ids := in.appendOwners(scratch[:0], topic)
 	owner, earlier := ids[0], ids[1:]
 
 	if step := steps[owner]; step != nil {
-		ownerMayLackIt := len(earlier) > 0 || !c.streams[owner].incremental
-		if ownerMayLackIt || c.pending[topic] != nil {
+		ownerMayLackIt := len(earlier) > 0 || !in.fleet.streams[owner].incremental
+		if ownerMayLackIt || in.pending[topic] != nil {
 			step.Add = append(step.Add, topic)
 		}
 	}
 
 	// An announcement that is not incremental begins with a reset, so it has nothing to remove.
 	for _, id := range earlier {
-		if step := steps[id]; step != nil && c.streams[id].incremental {
+		if step := steps[id]; step != nil && in.fleet.streams[id].incremental {
 			step.Remove = append(step.Remove, topic)
 		}
 	}
 }
 
 // sendAnnouncement sends one step of an announcement, which covers the buckets up to, but not including, next.
-func (c *core) sendAnnouncement(stream *routerStream, step *meshv1.Interest, next int) {
+func (in *interests) sendAnnouncement(stream *routerStream, step *meshv1.Interest, next int) {
 	begins := stream.nextBucket == 0
 	stream.nextBucket = next
 	step.Complete = next == buckets
@@ -190,7 +184,7 @@ func (c *core) sendAnnouncement(stream *routerStream, step *meshv1.Interest, nex
 	}
 	if begins {
 		step.Reset_ = !stream.incremental
-		for _, m := range c.adopted.ring.Members() {
+		for _, m := range in.fleet.adopted.ring.Members() {
 			step.Routers = append(step.Routers, m.ID)
 		}
 	}
@@ -198,7 +192,7 @@ func (c *core) sendAnnouncement(stream *routerStream, step *meshv1.Interest, nex
 	added := step.GetAdd()
 	seq := stream.sendStep(step)
 	for _, topic := range added {
-		if join := c.pending[topic]; join != nil {
+		if join := in.pending[topic]; join != nil {
 			stream.waiting = append(stream.waiting, sentJoin{seq, topic, join})
 		}
 	}

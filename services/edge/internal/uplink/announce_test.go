@@ -26,7 +26,7 @@ func TestAnnouncementReleasesTheLock(t *testing.T) {
 	v := viewOf("a", "b")
 	streams := []*stream{b.attach("a", v), b.attach("b", v)}
 	for i := range 5 * stepTopics {
-		b.core.subscribe(fmt.Sprint("room:", i))
+		b.core.interests.subscribe(fmt.Sprint("room:", i))
 	}
 	for _, s := range streams {
 		s.carryAll()
@@ -37,7 +37,7 @@ func TestAnnouncementReleasesTheLock(t *testing.T) {
 		return announce()
 	}
 	steps := 1
-	for more := step(func() bool { b.core.announceAll(); return true }); more; more = step(b.core.announceStep) {
+	for more := step(func() bool { b.core.interests.announceAll(b.core.fleet.adopted.ring); return true }); more; more = step(b.core.interests.announceStep) {
 		announced := 0
 		for _, s := range streams {
 			s.taken = s.stream.out.Take(s.taken)
@@ -49,8 +49,8 @@ func TestAnnouncementReleasesTheLock(t *testing.T) {
 		if announced > 2*stepTopics {
 			t.Fatalf("%d topics were announced under one lock", announced)
 		}
-		b.core.unsubscribe(fmt.Sprint("room:", steps)) // the topic may be announced already
-		b.core.subscribe(fmt.Sprint("new:", steps))
+		b.core.interests.unsubscribe(fmt.Sprint("room:", steps)) // the topic may be announced already
+		b.core.interests.subscribe(fmt.Sprint("new:", steps))
 		if steps == 3 {
 			streams[1].end() // the announcement restarts with another view
 			streams[1] = b.attach("b", v)
@@ -63,8 +63,8 @@ func TestAnnouncementReleasesTheLock(t *testing.T) {
 	for _, s := range streams {
 		s.carryAll()
 		want := map[string]bool{}
-		for topic := range b.core.topics.all() {
-			if b.core.adopted.ring.Owner(topic) == s.stream.id {
+		for topic := range b.core.interests.topics.all() {
+			if b.core.fleet.adopted.ring.Owner(topic) == s.stream.id {
 				want[topic] = true
 			}
 		}
@@ -84,16 +84,16 @@ func BenchmarkAnnounceStep(b *testing.B) {
 		c.attach(id, v)
 	}
 	for i := range 100_000 {
-		c.core.subscribe(fmt.Sprint("room:", i))
+		c.core.interests.subscribe(fmt.Sprint("room:", i))
 	}
-	clear(c.core.pending) // all joins are confirmed
+	clear(c.core.interests.pending) // all joins are confirmed
 	for b.Loop() {
-		for _, p := range c.core.streams {
+		for _, p := range c.core.fleet.streams {
 			p.out.Take(nil)
 			if p.nextBucket == buckets {
-				p.beginAnnouncement()
+				p.restart()
 			}
 		}
-		c.core.announceStep()
+		c.core.interests.announceStep()
 	}
 }

@@ -31,8 +31,8 @@ func TestBarrierEnds(t *testing.T) {
 			if b.pass(time.Second); calls != 0 {
 				t.Fatal("the barrier ended early")
 			}
-			if end(b, r1, r2); calls != 1 || len(b.core.barriers) > 0 {
-				t.Errorf("%d calls, barriers %v", calls, b.core.barriers)
+			if end(b, r1, r2); calls != 1 || len(b.core.barriers.waiting) > 0 {
+				t.Errorf("%d calls, barriers %v", calls, b.core.barriers.waiting)
 			}
 		})
 	}
@@ -69,8 +69,8 @@ func TestBarrierWithAPositionNeedsNoStep(t *testing.T) {
 			if steps := r1.stream.lastStep - before; calls != 1 || steps != tc.steps {
 				t.Fatalf("%d calls after %d steps", calls, steps)
 			}
-			if tc.end(b, r1); calls != 2 || len(b.core.barriers) > 0 {
-				t.Errorf("%d calls, barriers %v", calls, b.core.barriers)
+			if tc.end(b, r1); calls != 2 || len(b.core.barriers.waiting) > 0 {
+				t.Errorf("%d calls, barriers %v", calls, b.core.barriers.waiting)
 			}
 		})
 	}

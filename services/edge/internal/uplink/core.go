@@ -1,10 +1,10 @@
 package uplink
 
 import (
-	"sort"
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -23,164 +23,187 @@ const (
 	SweepInterval = 100 * time.Millisecond
 )
 
-// core makes all decisions of the uplink. It adopts a view of the fleet, and follows each join and each publish until
-// it has a result. These invariants hold whenever mu is free:
-//   - Every stream in streams is also in attached, and every attached stream has a view and an inbox.
-//   - Every topic in pending is also in topics.
-//   - Every flow has at least one publish, either buffered or in flight.
-//   - buffered and bufferedBytes are the totals of the buffered publishes of all flows.
+// core makes all decisions of the uplink. Its parts own the state, and the core passes each event to them in the
+// right order. Each part reads the clock and the fleet, and changes only its own fields.
 //
-// The methods that lock mu are the entry points, and may be called concurrently. All others require that the caller
-// holds mu. No method runs a callback, because it could call the core again; see [effects].
+// The methods that lock mu are the entry points, and may be called concurrently. All others, and all methods of the
+// parts, require that the caller holds mu. None runs a callback, because it could call the core again; see [effects].
 type core struct {
-	// Static after construction.
-	bufferLimit int // maximum size of the buffered publishes, in bytes
-	timeout     *failure.Timeout
-	changed     chan struct{} // capacity one; signals that the known routers may have changed
+	mu     sync.Mutex // guards closed and the state of all parts
+	closed bool       // set for good when the edge stops
 
-	// mu guards the fields below.
-	mu sync.Mutex
-
-	// swept is the time of the last sweep.
-	swept time.Time
-	// now is the clock of all timeouts. Only a sweep advances it, by at most [longestPause], so it falls behind swept
-	// when the process has been paused.
-	now time.Time
-	// closed is set for good when the edge stops.
-	closed bool
-
-	attached map[*routerStream]struct{} // streams whose router reported its view
-	inboxes  map[string]*inbox          // by router id
-	replaced map[string]*inbox          // the inboxes of routers that have restarted, until the next sweep
-	streams  map[string]*routerStream   // the attached streams without bootstrap streams, by router id
-	outside  map[ring.Member]bool       // true for routers of another group that have no vote; see [core.voters]
-	absent   map[ring.Member]time.Time  // when routers have last reported these as absent
-
-	adopted      view        // decides which router owns a topic
-	earlierViews []ring.Ring // the views before it, until all announcements are complete
-	known        []member    // last known members of all reported views
-
-	topics        topicSet                // topics with subscribers on this edge
-	pending       map[string]*pendingJoin // topics whose joins are not confirmed yet
-	flows         map[string]*flow        // by topic
-	barriers      map[string][]*barrier   // by router id, in their order
-	buffered      int                     // number of buffered publishes
-	bufferedBytes int
-
-	reach reach
+	clock     *clock
+	fleet     *fleet
+	interests *interests
+	publisher *publisher
+	barriers  *barriers
+	gaps      *gapDetector
+	reach     *reach
 }
 
-// pendingJoin is a topic whose first subscribers wait for a confirmation by its owner.
-type pendingJoin struct {
-	since time.Time
-	acked time.Time // when the owner received it under another view; zero if it did not
+func newCore(bufferLimit int, timeout *failure.Timeout, now time.Time) *core {
+	c := &core{clock: &clock{timeout: timeout, now: now, swept: now}, fleet: newFleet()}
+	c.interests = newInterests(c.clock, c.fleet)
+	c.publisher = newPublisher(c.clock, c.fleet, bufferLimit)
+	c.barriers = newBarriers(c.clock, c.fleet)
+	c.gaps = newGapDetector(c.clock, c.fleet, c.interests.hasConfirmedTopics)
+	c.reach = &reach{clock: c.clock, fleet: c.fleet}
+	return c
 }
 
-// viewTimedOut reports whether the join has waited long enough for the owner to reach the edge's view.
-func (j *pendingJoin) viewTimedOut(now time.Time) bool {
-	return !j.acked.IsZero() && now.Sub(j.acked) >= ViewTimeout
+// clock is the time of all timeouts. Only a tick advances it.
+type clock struct {
+	timeout *failure.Timeout // nil for the default
+	now     time.Time        // advances by at most [longestPause], so it falls behind swept during a pause
+	swept   time.Time        // of the last tick, on the clock of the process
 }
 
-// effects are the results of a core method. The caller applies them after the core's
-// lock is released, in this order.
-type effects struct {
-	answered  []publishResult
-	flushed   []func() // the callbacks of completed barriers
-	confirmed []joinResult
-	lost      func(topic string) bool // matches the topics whose owner is unreachable; nil for none
-	gaps      []gap
-	doubt     bool      // any topic without a history may lack messages
-	doubtUpTo time.Time // the same, for messages before this time; zero for none
+// longestPause is the maximum time between two sweeps that counts towards timeouts.
+// After a longer time, the process or its machine was stopped, and responses may have
+// arrived that are not read yet.
+const longestPause = 10 * SweepInterval
 
-	announcing bool // an announcement needs a call of [core.announceRest]
-
-	lostAll *lostRouters // the edge has lost its last stream to the routers of a view; nil otherwise
+// advance moves the clock, and returns the time since the last tick.
+func (c *clock) advance(now time.Time) time.Duration {
+	elapsed := max(now.Sub(c.swept), 0) // two callers can overtake each other
+	c.now = c.now.Add(min(elapsed, longestPause))
+	c.swept = now
+	return elapsed
 }
 
-// gap has the arguments of [Local.Interrupt].
-type gap struct {
-	match   func(topic string) bool
-	ended   time.Time
-	crashed bool
-	why     string // for the log
-}
+// cutoff returns the latest start of a wait for an owner that has timed out.
+func (c *clock) cutoff() time.Time { return c.now.Add(-c.timeout.Extend(OwnerTimeout)) }
 
-// publishResult is the outcome of a publish, with the callback that receives it.
-type publishResult struct {
-	done        func(error)
-	err         error
-	publishedUs uint64 // time of the publish, see [meshv1.Broadcast]
-}
+func (c *clock) timedOut(since time.Time) bool { return !since.After(c.cutoff()) }
 
-// joinResult is the outcome of a [pendingJoin], for [Local.Confirm].
-type joinResult struct {
-	topic string
-	err   error
-}
-
-func (fx *effects) complete(p *publish, err error) {
-	fx.answered = append(fx.answered, publishResult{p.done, err, p.broadcast.GetPublishedUs()})
-}
-
-func (fx *effects) confirm(topic string, err error) {
-	fx.confirmed = append(fx.confirmed, joinResult{topic, err})
-}
-
-func newCore(limit int, now time.Time) *core {
-	return &core{
-		bufferLimit: limit,
-		changed:     make(chan struct{}, 1),
-		swept:       now,
-		now:         now,
-		attached:    map[*routerStream]struct{}{},
-		streams:     map[string]*routerStream{},
-		inboxes:     map[string]*inbox{},
-		replaced:    map[string]*inbox{},
-		absent:      map[ring.Member]time.Time{},
-		topics:      newTopicSet(),
-		pending:     map[string]*pendingJoin{},
-		flows:       map[string]*flow{},
-		barriers:    map[string][]*barrier{},
+// publish sends or buffers b. If it returns an error, done is not called.
+func (c *core) publish(b channel.Broadcast, done func(error)) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return channel.ErrUnavailable
 	}
+	return c.publisher.publish(b, done)
 }
 
-// subscribe registers a topic with its owner. The result is among the [effects] of a later call.
-func (c *core) subscribe(topic string) {
+// addBarrier adds a barrier. If it returns false, there is nothing to wait for, and done is not called.
+func (c *core) addBarrier(id string, last *meshv1.Position, done func()) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return false
+	}
+	return c.barriers.add(id, last, done)
+}
+
+// handleHello records which router process a stream leads to. It returns false if the stream is redundant or outdated,
+// and must end.
+func (c *core) handleHello(stream *routerStream, hello *meshv1.Hello) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	join := &pendingJoin{since: c.now}
-	c.topics.add(topic)
-	c.pending[topic] = join
+	stream.id = hello.GetId()
+	stream.incarnation = hello.GetIncarnation()
+	stream.site = hello.GetSite()
 
-	stream := c.streams[c.adopted.ring.Owner(topic)]
-	if stream == nil {
-		// The announcement on the owner's next stream will include the topic.
-		return
-	}
-	seq := stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Add: []string{topic}})
-	stream.waiting = append(stream.waiting, sentJoin{seq, topic, join})
+	accepted := !c.fleet.isRedundant(stream) && !c.fleet.isOutdated(stream)
+	c.gaps.greet(stream, accepted)
+	return accepted
 }
 
-// unsubscribe removes the interest in a topic.
-func (c *core) unsubscribe(topic string) {
+// handleView stores the view of the stream's router. The stream is attached after its first
+// view. It returns false if a stream to a later process of this router was attached
+// between the hello and the first view.
+func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effects) bool {
+	next := decodeView(message)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.removeTopic(topic)
-}
+	defer c.continueAnnouncing(fx)
 
-func (c *core) removeTopic(topic string) {
-	if !c.topics.remove(topic) {
-		return
+	first := stream.view == nil
+	if first && c.fleet.isOutdated(stream) {
+		return false
 	}
-	delete(c.pending, topic)
 
-	// An earlier owner may still have the topic, and a running announcement will not visit it any more.
-	var scratch [4]string
-	for _, id := range c.appendOwners(scratch[:0], topic) {
-		if stream := c.streams[id]; stream != nil {
-			stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Remove: []string{topic}})
+	viewChanged := first || stream.view.hash != next.hash
+	if !first && stream.lag.late(c.clock.now) {
+		c.gaps.noteLateOwners(stream.view.ring, next.ring)
+	}
+	stream.view = next
+
+	if first {
+		c.gaps.beginTenure(stream, fx)
+		if old := c.fleet.streams[stream.id]; old != nil && !stream.bootstrap {
+			old.waiting = nil // the announcement on the new stream takes over these joins
 		}
+		c.fleet.attach(stream)
+	}
+
+	adoptedNewView := c.elect(fx)
+	routerCaughtUp := viewChanged && next.hash == c.fleet.adopted.hash
+	switch {
+	case adoptedNewView: // elect has begun an announcement to all routers
+	case c.fleet.streams[stream.id] != stream: // a bootstrap stream or a replaced one gets no interests
+	case first:
+		c.interests.announceTo(stream)
+	case routerCaughtUp && len(stream.waiting) > 0:
+		// The router has the topics already, announced under this view. A ping
+		// returns an acknowledgement with the new view, which confirms joins.
+		stream.ping(c.fleet.adopted)
+	}
+
+	// Publishes and barriers may have been waiting for a stream to this router.
+	if first {
+		c.publisher.sendAllBuffered(fx)
+	}
+	if first && !stream.bootstrap {
+		c.barriers.attach(stream)
+	}
+	return true
+}
+
+// detach removes a stream that has ended. The stream may never have been attached.
+func (c *core) detach(stream *routerStream, fx *effects) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer c.continueAnnouncing(fx)
+
+	if stream.inbox != nil && !stream.bootstrap {
+		stream.inbox.openStreams--
+	}
+	if !c.fleet.attached[stream] {
+		return
+	}
+	c.fleet.detach(stream)
+	stream.waiting = nil
+
+	// The election comes first, so that retries go to the owners that the remaining routers report.
+	c.elect(fx)
+	c.gaps.interruptTenure(stream, fx)
+	fx.lostAll = c.gaps.lostWith(stream)
+	c.publisher.failOrRetry(stream, fx)
+}
+
+// elect holds an election, and reports whether the adopted view has changed. Topics and publishes follow a new view.
+func (c *core) elect(fx *effects) bool {
+	previous := c.fleet.adopted.ring
+	changed := c.fleet.elect()
+	if changed {
+		c.interests.announceAll(previous)
+		c.publisher.sendAllBuffered(fx)
+	}
+	return changed
+}
+
+// continueAnnouncing makes one more step, and leaves any further ones to another goroutine than the stream's receiver.
+func (c *core) continueAnnouncing(fx *effects) { fx.announcing = c.interests.announceStep() }
+
+// announceRest completes all announcements. It releases mu between their steps.
+func (c *core) announceRest() {
+	for more := true; more; {
+		c.mu.Lock()
+		more = c.interests.announceStep()
+		c.mu.Unlock()
 	}
 }
 
@@ -195,44 +218,61 @@ func (c *core) handleInterestAck(stream *routerStream, ack *meshv1.InterestAck, 
 	stream.ackedStep = ack.GetSeq()
 	stream.ackedView = ack.GetView()
 
-	c.confirmJoins(stream, fx)
-	c.completeBarriers(stream.id, fx)
-	c.watchReady()
+	c.interests.confirmJoins(stream, fx)
+	c.barriers.complete(stream.id, fx)
+	c.reach.watchReady()
 }
 
-// confirmJoins confirms the joins that the stream's router has acknowledged. A router with another view may not
-// consider itself the owner, so a join first waits up to [ViewTimeout] for the views to agree.
-func (c *core) confirmJoins(stream *routerStream, fx *effects) {
-	sameView := stream.ackedView == c.adopted.hash
-	n := sort.Search(len(stream.waiting), func(i int) bool { return stream.waiting[i].seq > stream.ackedStep })
-	acked := stream.waiting[:n]
+// handleDelivered records that the hub has the deliveries of a stream before next.
+func (c *core) handleDelivered(stream *routerStream, next *meshv1.Position, fx *effects) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 
-	kept := acked[:0]
-	for _, sent := range acked {
-		switch {
-		case c.pending[sent.topic] != sent.join: // removed or timed out since then
-		case sameView || sent.join.viewTimedOut(c.now):
-			delete(c.pending, sent.topic)
-			fx.confirm(sent.topic, nil)
-		default:
-			if sent.join.acked.IsZero() {
-				sent.join.acked = c.now
-			}
-			kept = append(kept, sent)
-		}
+	stream.session = next.GetSession()
+	stream.delivered = next.GetNumber() - 1
+
+	if len(c.barriers.waiting) > 0 {
+		c.barriers.complete(stream.id, fx)
 	}
-
-	// The later joins stay in place, so that an acknowledgement costs only what it covers.
-	removed := n - len(kept)
-	copy(acked[removed:], kept)
-	clear(acked[:removed])
-	stream.waiting = stream.waiting[removed:]
 }
 
-// longestPause is the maximum time between two sweeps that counts towards timeouts.
-// After a longer time, the process or its machine was stopped, and responses may have
-// arrived that are not read yet.
-const longestPause = 10 * SweepInterval
+func (c *core) handleAcks(stream *routerStream, acks []*meshv1.PublishAck, fx *effects) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.publisher.handleAcks(stream, acks, fx)
+}
+
+func (c *core) handleAbsent(stream *routerStream, before, absent []ring.Member, fx *effects) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gaps.handleAbsent(stream, before, absent, fx)
+}
+
+func (c *core) reportMissed(stream *routerStream, fx *effects) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gaps.reportMissed(stream, fx)
+}
+
+func (c *core) notePortClosed(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gaps.notePortClosed(id)
+}
+
+func (c *core) members(role cluster.Role) []member {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.fleet.members(role)
+}
+
+// position returns the position of the last delivery from a router on earlier streams.
+func (c *core) position(id string) *meshv1.Position {
+	c.mu.Lock()
+	in := c.gaps.inboxes[id]
+	c.mu.Unlock()
+	return in.position()
+}
 
 // sweep handles all timeouts. It is called every [SweepInterval], and also when an attached stream ends, so that a
 // pause of this process is known before the edge decides whether messages are lost.
@@ -240,46 +280,35 @@ func (c *core) sweep(now time.Time, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	elapsed := max(now.Sub(c.swept), 0) // two callers can overtake each other
-	c.now = c.now.Add(min(elapsed, longestPause))
-	c.swept = now
-	if elapsed >= behindTime {
-		c.notePause()
+	if elapsed := c.clock.advance(now); elapsed >= behindTime {
+		c.gaps.notePause()
 	}
 
-	c.expirePublishes(c.now.Add(-c.timeout.Extend(OwnerTimeout)), fx)
-	c.completeAllBarriers(fx)
-	for _, stream := range c.streams {
-		c.measureLag(stream)
-		if len(stream.waiting) > 0 {
-			c.confirmJoins(stream, fx)
-		}
+	c.publisher.expire(c.clock.cutoff(), fx)
+	c.barriers.completeAll(fx)
+	for _, stream := range c.fleet.streams {
+		stream.measureLag(c.clock.now, c.fleet.adopted)
 	}
-	for topic, join := range c.pending {
-		if c.now.Sub(join.since) >= c.timeout.Extend(OwnerTimeout) {
-			c.removeTopic(topic)
-			fx.confirm(topic, channel.ErrUnavailable)
-		}
-	}
+	c.interests.tick(fx)
 
 	if c.closed {
 		return
 	}
-	c.watchTenures(fx)
-	c.watchOwners(fx)
-	c.watchReady()
+	c.gaps.watchTenures(fx)
+	c.reach.watchOwners(fx)
+	c.reach.watchReady()
 }
 
 // finished reports whether no publish and no step waits for a response.
 func (c *core) finished() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, stream := range c.streams {
+	for _, stream := range c.fleet.streams {
 		if stream.ackedStep < stream.lastStep {
 			return false
 		}
 	}
-	return len(c.flows) == 0
+	return len(c.publisher.flows) == 0
 }
 
 // close rejects new publishes, fails the buffered ones, and reports to the routers that this edge stops. Publishes in
@@ -290,20 +319,11 @@ func (c *core) close(fx *effects) {
 
 	c.closed = true
 	c.reach.ready = false
-	c.completeAllBarriers(fx)
-
-	for _, f := range c.flows {
-		for _, p := range f.buffered {
-			fx.complete(p, channel.ErrUnavailable)
-		}
-		c.buffered -= len(f.buffered)
-		f.buffered = nil
-		c.removeIdleFlow(f)
-	}
-	c.bufferedBytes = 0
+	c.barriers.close(fx)
+	c.publisher.expireBuffered(c.clock.now, fx)
 
 	// Without this step, a router could take the end of the stream for a network partition.
-	for _, stream := range c.streams {
-		stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Stopping: true})
+	for _, stream := range c.fleet.streams {
+		stream.sendStep(&meshv1.Interest{View: c.fleet.adopted.hash, Stopping: true})
 	}
 }

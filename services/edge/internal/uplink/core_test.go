@@ -15,7 +15,7 @@ func TestJoinIsConfirmedByTheOwnerUnderTheSameView(t *testing.T) {
 	v := viewOf("a", "b")
 	first, second := b.attach("a", v), b.attach("b", v)
 	topic := owned("b", "a", "b")
-	b.core.subscribe(topic)
+	b.core.interests.subscribe(topic)
 	first.carryAll()
 	second.carryAll()
 	if first.interests[topic] || !second.interests[topic] {
@@ -29,7 +29,7 @@ func TestJoinIsConfirmedByTheOwnerUnderTheSameView(t *testing.T) {
 	if err, ok := b.confirmed[topic]; !ok || err != nil {
 		t.Fatalf("got %v, %v", err, ok)
 	}
-	b.core.unsubscribe(topic)
+	b.core.interests.unsubscribe(topic)
 	second.carryAll()
 	if second.interests[topic] {
 		t.Error("the router still has the interest of a removed topic")
@@ -39,7 +39,7 @@ func TestJoinIsConfirmedByTheOwnerUnderTheSameView(t *testing.T) {
 func TestJoinWaitsForTheSameViewUntilTimeout(t *testing.T) {
 	b := newBench(t)
 	s := b.attach("a", viewOf("a"))
-	b.core.subscribe("room:1")
+	b.core.interests.subscribe("room:1")
 	s.carryAll()
 	s.ackInterest(42)
 	b.pass(ViewTimeout - 2*SweepInterval)
@@ -54,7 +54,7 @@ func TestJoinWaitsForTheSameViewUntilTimeout(t *testing.T) {
 
 func TestJoinWithoutOwnerFails(t *testing.T) {
 	b := newBench(t)
-	b.core.subscribe("room:1")
+	b.core.interests.subscribe("room:1")
 	b.pass(OwnerTimeout - SweepInterval)
 	if len(b.confirmed) != 0 {
 		t.Fatal("too early")
@@ -75,7 +75,7 @@ func TestOwnerChangeRepeatsAnnouncementAndConfirmation(t *testing.T) {
 	one, two := viewOf("a"), viewOf("a", "b")
 	sa := b.attach("a", one)
 	topic := owned("b", "a", "b")
-	b.core.subscribe(topic)
+	b.core.interests.subscribe(topic)
 	sa.carryAll() // never acknowledged
 	sb := b.attach("b", two)
 	sa.report(two)
@@ -99,15 +99,15 @@ func TestMostReportedViewIsAdopted(t *testing.T) {
 	small, large := viewOf("a"), viewOf("a", "b", "c")
 	b.attach("a", small)
 	b.attach("b", large)
-	if b.core.adopted.hash != large.GetHash() {
+	if b.core.fleet.adopted.hash != large.GetHash() {
 		t.Error("with equal votes, the larger view must be adopted")
 	}
 	c := b.attach("c", small)
-	if b.core.adopted.hash != small.GetHash() {
+	if b.core.fleet.adopted.hash != small.GetHash() {
 		t.Error("the view of the majority must be adopted")
 	}
 	c.end()
-	if b.core.adopted.hash != large.GetHash() {
+	if b.core.fleet.adopted.hash != large.GetHash() {
 		t.Error("a disconnected router must not count")
 	}
 }
@@ -163,8 +163,8 @@ func TestBrokenStreamFailsSentPublishes(t *testing.T) {
 			t.Errorf("publish %d: %v, want %v", i+1, *a, want[i])
 		}
 	}
-	if len(b.core.flows) != 0 || b.core.buffered != 0 || b.core.bufferedBytes != 0 {
-		t.Errorf("remaining: %d flows, %d buffered publishes, %d bytes", len(b.core.flows), b.core.buffered, b.core.bufferedBytes)
+	if len(b.core.publisher.flows) != 0 || b.core.publisher.buffered != 0 || b.core.publisher.bufferedBytes != 0 {
+		t.Errorf("remaining: %d flows, %d buffered publishes, %d bytes", len(b.core.publisher.flows), b.core.publisher.buffered, b.core.publisher.bufferedBytes)
 	}
 }
 
@@ -181,8 +181,8 @@ func TestPublishesTimeOut(t *testing.T) {
 	s.end()
 	held = b.publish("room:1", "2") // no stream
 	b.pass(OwnerTimeout + SweepInterval)
-	if !slices.Equal(*held, []error{channel.ErrUnavailable}) || b.core.buffered != 0 {
-		t.Fatalf("buffered: %v, %d remain", *held, b.core.buffered)
+	if !slices.Equal(*held, []error{channel.ErrUnavailable}) || b.core.publisher.buffered != 0 {
+		t.Fatalf("buffered: %v, %d remain", *held, b.core.publisher.buffered)
 	}
 }
 
@@ -226,7 +226,7 @@ func TestLaterProcessOfARouterReplacesTheEarlier(t *testing.T) {
 		t.Error("the stream to an earlier process was accepted")
 	}
 	early.end()
-	if b.core.streams["a"] != late.stream {
+	if b.core.fleet.streams["a"] != late.stream {
 		t.Error("the end of the earlier stream removed the later one")
 	}
 }
@@ -239,7 +239,7 @@ func TestLateViewOfAnEarlierProcessOfARouterIsRejected(t *testing.T) {
 		t.Error("the stream to the earlier process was attached")
 	}
 	early.end()
-	if b.core.streams["a"] != late.stream {
+	if b.core.fleet.streams["a"] != late.stream {
 		t.Error("the end of the earlier stream removed the later one")
 	}
 }
@@ -266,28 +266,28 @@ func TestBootstrapStreamsOnlyReceiveViews(t *testing.T) {
 	b := newBench(t)
 	v := viewOf("a", "b")
 	seed := &stream{bench: b, stream: newRouterStream(true, 1<<20, nil)}
-	if !b.core.bootstrapNeeded(nil) {
+	if !b.core.fleet.bootstrapNeeded(nil) {
 		t.Error("a bootstrap stream is needed while nothing is attached")
 	}
 	if !b.core.handleHello(seed.stream, &meshv1.Hello{Id: "a", Incarnation: 1}) {
 		t.Fatal("refused")
 	}
 	seed.report(v)
-	b.core.subscribe("room:1")
+	b.core.interests.subscribe("room:1")
 	got := b.publish("room:1", "1")
 	seed.carryAll()
 	if seed.last != 0 || len(seed.carried) != 0 || len(*got) != 0 {
 		t.Error("a bootstrap stream must not send interests or publishes")
 	}
-	if len(b.core.members(cluster.RoleRouter)) != 2 || b.core.adopted.hash != v.GetHash() {
+	if len(b.core.members(cluster.RoleRouter)) != 2 || b.core.fleet.adopted.hash != v.GetHash() {
 		t.Error("the view of a bootstrap stream must be adopted")
 	}
 	b.attach("b", v)
-	if b.core.bootstrapNeeded(nil) || !b.core.bootstrapNeeded(seed.stream) {
+	if b.core.fleet.bootstrapNeeded(nil) || !b.core.fleet.bootstrapNeeded(seed.stream) {
 		t.Error("only a bootstrap stream to a router without another stream is needed")
 	}
 	b.attach("a", v)
-	if b.core.bootstrapNeeded(seed.stream) {
+	if b.core.fleet.bootstrapNeeded(seed.stream) {
 		t.Error("the bootstrap stream is not needed any more")
 	}
 	if b.core.handleHello(newRouterStream(true, 1, nil), &meshv1.Hello{Id: "a", Incarnation: 1}) {

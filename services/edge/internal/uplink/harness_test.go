@@ -30,7 +30,7 @@ type tester interface {
 
 func newBench(t tester) *bench {
 	now := time.Unix(1_700_000_000, 0)
-	return &bench{t: t, core: newCore(1<<20, now), now: now, confirmed: map[string]error{}}
+	return &bench{t: t, core: newCore(1<<20, nil, now), now: now, confirmed: map[string]error{}}
 }
 
 // apply does the same as Uplink.apply.

@@ -97,7 +97,7 @@ func TestTopicsOfAReconnectedRouterFail(t *testing.T) {
 	b := newBench(t)
 	topic, other := owned("b", "a", "b"), owned("a", "a", "b")
 	survivor := b.attach("a", viewOf("a"))
-	b.core.subscribe(topic)
+	b.core.interests.subscribe(topic)
 	survivor.deliverFor(SweepInterval, true)
 	s := b.attach("b", viewOf("a"))
 	b.core.reportMissed(s.stream, &b.fx)

@@ -5,12 +5,10 @@ import (
 
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/pump"
-	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
 // The end of a stream does not show how much the router still had for this edge. So the edge measures its lag
-// beforehand, with an echo: an empty interest step, which routers of every release acknowledge behind the deliveries
-// that they have queued. Sweeps do all of this, so a delivery costs nothing more, and an idle stream has no echoes.
+// beforehand, with pings. Ticks do all of this, so a delivery costs nothing more, and an idle stream has no pings.
 
 const (
 	// echoInterval is the least time between two echoes.
@@ -23,7 +21,7 @@ const (
 
 // lag tracks whether the edge keeps up with one stream. A stream can be late in two ways: the edge is behind if the
 // router may have a backlog for it, and the router is silent if an expected message has not arrived. At most one echo
-// is awaited at a time. lag is guarded by the core's mu.
+// is awaited at a time.
 type lag struct {
 	// behind is true from a pause or a late echo, until a later echo returns in time.
 	behind bool
@@ -38,19 +36,19 @@ type lag struct {
 }
 
 // measureLag checks whether the echo of a stream has returned in time, and sends the next one when it is due.
-func (c *core) measureLag(stream *routerStream) {
-	l := &stream.lag
-	progress := stream.delivered + stream.heartbeats.Load() + stream.ackedStep
+func (s *routerStream) measureLag(now time.Time, adopted view) {
+	l := &s.lag
+	progress := s.delivered + s.heartbeats.Load() + s.ackedStep
 	arriving := progress != l.progress
 	if arriving {
 		l.progress = progress
-		l.lastHeard = c.now
+		l.lastHeard = now
 	}
 
-	waited := c.now.Sub(l.echoSent)
+	waited := now.Sub(l.echoSent)
 	switch {
 	case l.echoStep == 0:
-	case stream.ackedStep >= l.echoStep:
+	case s.ackedStep >= l.echoStep:
 		l.echoStep = 0
 		l.behind = waited > behindTime
 	case arriving && waited >= behindTime:
@@ -58,15 +56,15 @@ func (c *core) measureLag(stream *routerStream) {
 		l.behind = true
 	}
 
-	if l.late(c.now) {
-		l.lastLate = c.now
+	if l.late(now) {
+		l.lastLate = now
 	}
 
-	unproven := l.behind || stream.delivered != l.covered
+	unproven := l.behind || s.delivered != l.covered
 	if l.echoStep == 0 && unproven && waited >= echoInterval {
-		l.echoStep = stream.sendStep(&meshv1.Interest{View: c.adopted.hash})
-		l.echoSent = c.now
-		l.covered = stream.delivered
+		l.echoStep = s.ping(adopted)
+		l.echoSent = now
+		l.covered = s.delivered
 	}
 }
 
@@ -82,21 +80,21 @@ func (l *lag) silent(now time.Time) bool {
 // mayHaveStalled reports whether a stalled connection may have held back deliveries before the stream ended. The edge
 // assumes that after a long silence. It attributes a short silence to a router that froze before its crash, and so
 // ordered nothing, unless all other streams were held up too.
-func (c *core) mayHaveStalled(stream *routerStream) bool {
-	if stream.timedOut || c.now.Sub(stream.lag.lastHeard) >= longSilence {
+func (d *gapDetector) mayHaveStalled(stream *routerStream) bool {
+	if stream.timedOut || d.clock.now.Sub(stream.lag.lastHeard) >= longSilence {
 		return true
 	}
-	if !stream.lag.silent(c.now) {
+	if !stream.lag.silent(d.clock.now) {
 		return false
 	}
 
 	othersHeldUp := false
-	for _, other := range c.streams {
+	for _, other := range d.fleet.streams {
 		if other == stream {
 			continue
 		}
 		keptUp := other.lag.lastLate.Before(stream.lag.lastHeard) &&
-			c.now.Sub(other.lag.lastHeard) <= pump.HeartbeatInterval
+			d.clock.now.Sub(other.lag.lastHeard) <= pump.HeartbeatInterval
 		if keptUp {
 			return false
 		}
@@ -106,14 +104,14 @@ func (c *core) mayHaveStalled(stream *routerStream) bool {
 }
 
 // notePause records that this process has not run, so that each owner may have a backlog for it.
-func (c *core) notePause() {
-	for _, stream := range c.streams {
+func (d *gapDetector) notePause() {
+	for _, stream := range d.fleet.streams {
 		stream.lag.behind = true
 		stream.lag.echoStep = 0 // the router may have returned it before the backlog
 	}
 
-	for id, in := range c.inboxes {
-		if c.streams[id] == nil && c.adopted.ring.Has(id) {
+	for id, in := range d.inboxes {
+		if d.fleet.streams[id] == nil && d.fleet.adopted.ring.Has(id) {
 			in.raise(remainderBacklog)
 		}
 	}

@@ -200,10 +200,6 @@ func (u *Uplink) Lapses() (count uint64, known bool) {
 // question is an empty interest step whose acknowledgement ends an absence. The zero value is none.
 type question struct{ absence, seq uint64 }
 
-func (r *receiver) router() ring.Member {
-	return ring.Member{ID: r.stream.id, Incarnation: r.stream.incarnation}
-}
-
 // checkLapse precedes the view and the deliveries of a batch, so that the clients of a missed disconnect receive none
 // of these deliveries, and their waiting publishes are not sent.
 func (r *receiver) checkLapse(m *meshv1.AttachResponse) {
@@ -223,7 +219,7 @@ func (r *receiver) checkLapse(m *meshv1.AttachResponse) {
 	lapse := u.lapses.compare(m.GetTallies(), now)
 	if view != nil {
 		if r.stream.view == nil {
-			u.lapses.met(r.router(), now)
+			u.lapses.met(r.stream.router(), now)
 		}
 		lapse = max(lapse, u.lapses.review(cluster.DecodeMember(view.GetMembers()), now))
 	}
@@ -242,7 +238,7 @@ func (r *receiver) checkLapse(m *meshv1.AttachResponse) {
 func (r *receiver) keepInTouch(m *meshv1.AttachResponse) {
 	u := r.link.uplink
 	if r.question.seq != 0 && m.GetInterestAck().GetSeq() >= r.question.seq {
-		u.lapses.answered(r.router(), r.question.absence, time.Now())
+		u.lapses.answered(r.stream.router(), r.question.absence, time.Now())
 		r.question = question{}
 	}
 
@@ -250,16 +246,16 @@ func (r *receiver) keepInTouch(m *meshv1.AttachResponse) {
 	if !isSign || r.stream.view == nil {
 		return
 	}
-	absence := u.lapses.hear(r.router(), time.Now())
+	absence := u.lapses.hear(r.stream.router(), time.Now())
 	if absence != 0 && absence != r.question.absence && !r.stream.bootstrap {
-		r.question = question{absence, u.core.sendEmptyStep(r.stream)}
+		r.question = question{absence, u.core.ping(r.stream)}
 	}
 }
 
-func (c *core) sendEmptyStep(stream *routerStream) (seq uint64) {
+func (c *core) ping(stream *routerStream) (seq uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return stream.sendStep(&meshv1.Interest{View: c.adopted.hash})
+	return stream.ping(c.fleet.adopted)
 }
 
 // failPublishes fails all publishes without a result, because they do not say which client has sent them. Those in
@@ -267,5 +263,5 @@ func (c *core) sendEmptyStep(stream *routerStream) (seq uint64) {
 func (c *core) failPublishes(fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.expirePublishes(c.now, fx)
+	c.publisher.expire(c.clock.now, fx)
 }

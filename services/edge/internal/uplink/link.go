@@ -19,7 +19,6 @@ import (
 	"github.com/skein-mesh/skein/internal/pump"
 	"github.com/skein-mesh/skein/internal/tally"
 	"github.com/skein-mesh/skein/pkg/queue"
-	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/pkg/version"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -40,20 +39,12 @@ type manager struct {
 	links  map[target]*link
 }
 
-// reconcile starts missing links and stops those that are not needed. It leaves a regular link running while its
-// stream is attached, even if no view lists the router any more. The router closes that stream.
+// reconcile starts missing links and stops those that are not needed.
 func (m *manager) reconcile(ctx context.Context) {
-	c := m.uplink.core
-	wanted := map[target]bool{}
-	for _, r := range c.members(cluster.RoleRouter) {
-		wanted[target{r.ID, r.Address}] = true
-	}
-	for _, address := range m.uplink.deps.Seeds.Addresses() {
-		t := target{"", address}
-		wanted[t] = c.bootstrapNeeded(m.links[t].current())
-	}
-	if c.alone() {
-		m.uplink.deps.Seeds.Refresh()
+	seeds := m.uplink.deps.Seeds
+	wanted, alone := m.uplink.core.wantedLinks(seeds.Addresses(), m.links)
+	if alone {
+		seeds.Refresh()
 	}
 
 	for t, needed := range wanted {
@@ -61,17 +52,32 @@ func (m *manager) reconcile(ctx context.Context) {
 			m.links[t] = m.start(ctx, t)
 		}
 	}
-
 	for t, l := range m.links {
-		if wanted[t] {
-			continue
-		}
-		mayStillDeliver := t.id != "" && c.isAttached(l.current())
-		if !mayStillDeliver {
+		if !wanted[t] {
 			l.cancel()
 			delete(m.links, t)
 		}
 	}
+}
+
+// wantedLinks returns which targets need a link, and whether no router is attached. A regular link stays while its
+// stream is attached, even if no view lists the router any more. The router closes that stream.
+func (c *core) wantedLinks(seeds []string, links map[target]*link) (wanted map[target]bool, alone bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	wanted = map[target]bool{}
+	for t, l := range links {
+		wanted[t] = t.id != "" && c.fleet.attached[l.current()]
+	}
+	for _, r := range c.fleet.members(cluster.RoleRouter) {
+		wanted[target{r.ID, r.Address}] = true
+	}
+	for _, address := range seeds {
+		t := target{"", address}
+		wanted[t] = c.fleet.bootstrapNeeded(links[t].current())
+	}
+	return wanted, len(c.fleet.attached) == 0
 }
 
 func (m *manager) start(ctx context.Context, t target) *link {
@@ -129,18 +135,19 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	defer l.uplink.deps.Watchdog.Remove(watch)
 	r := &receiver{link: l, stream: stream, accepted: accepted, watch: watch}
 
-	first := &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)}
-	newAbsent := func() []*meshv1.AbsentRouter { return nil }
-	if !stream.bootstrap {
-		newAbsent = l.uplink.absences.changes()
-		first.Absent = newAbsent()
+	var absencesSent uint64
+	newAbsent := func() []*meshv1.AbsentRouter {
+		if stream.bootstrap {
+			return nil
+		}
+		return l.uplink.absences.changes(&absencesSent, time.Now())
 	}
 
 	newOverrides := choice.Changes(l.uplink.overrides)
 	rivals := l.uplink.core.lastingRivals(stream)
 	var talliesSent tally.Cursor
 	err := pump.Stream[item, meshv1.AttachRequest, meshv1.AttachResponse]{
-		First: first,
+		First: &meshv1.AttachRequest{Hello: l.uplink.hello(l.id), Absent: newAbsent()},
 		Queue: stream.out,
 		Size:  func(it item) int { return it.size },
 		Pack:  stream.pack,
@@ -255,8 +262,7 @@ func (r *receiver) noteRounds(rounds *meshv1.Rounds) {
 	}
 
 	u, now := r.link.uplink, time.Now()
-	router := ring.Member{ID: r.stream.id, Incarnation: r.stream.incarnation}
-	before := u.absences.reported(router, rounds.GetAbsent(), now)
+	before := u.absences.reported(r.stream.router(), rounds.GetAbsent(), now)
 	u.core.handleAbsent(r.stream, processesOf(before), processesOf(rounds.GetAbsent()), &r.fx)
 
 	if rounds.GetCount() != r.rounds {
@@ -280,7 +286,7 @@ func (r *receiver) end(err error) {
 
 	endedBySilence := r.stream.timedOut || r.stream.dismissed
 	if r.stream.view != nil && !endedBySilence {
-		u.lapses.closed(r.router(), time.Now())
+		u.lapses.closed(r.stream.router(), time.Now())
 	}
 
 	// After a pause of the process, this goroutine may be the first to run. The sweep notices the pause before detach

@@ -19,7 +19,7 @@ import (
 // message costs only an atomic addition.
 type counters struct {
 	published                         atomic.Uint64
-	accepted, unavailable, overloaded atomic.Int64 // publishes by outcome
+	accepted, unavailable, overloaded atomic.Int64 // publishes by result
 	deliveries                        atomic.Int64
 	latency                           latency.Histogram // of deliveries
 
@@ -133,18 +133,18 @@ func (c *core) snapshot() snapshot {
 	defer c.mu.Unlock()
 
 	s := snapshot{
-		routers:     int64(len(c.streams)),
-		topics:      int64(c.topics.count),
-		buffered:    int64(c.buffered),
-		view:        int64(len(c.adopted.ring.Members())),
-		queued:      int64(c.bufferedBytes),
-		owners:      c.adopted.ring.Members(),
+		routers:     int64(len(c.fleet.streams)),
+		topics:      int64(c.interests.topics.count),
+		buffered:    int64(c.publisher.buffered),
+		view:        int64(len(c.fleet.adopted.ring.Members())),
+		queued:      int64(c.publisher.bufferedBytes),
+		owners:      c.fleet.adopted.ring.Members(),
 		unreachable: c.reach.unreachable,
 	}
 
-	for _, stream := range c.streams {
+	for _, stream := range c.fleet.streams {
 		s.queued += int64(stream.out.Cost())
-		if stream.view != nil && stream.view.hash == c.adopted.hash {
+		if stream.view.hash == c.fleet.adopted.hash {
 			s.agreeing++
 		}
 	}

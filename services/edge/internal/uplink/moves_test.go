@@ -20,7 +20,7 @@ func TestOnlyTopicsWithANewOwnerAreRegisteredAgain(t *testing.T) {
 	want := map[string]int{}
 	for i := range 3 * stepTopics {
 		topic := fmt.Sprint("room:", i)
-		b.core.subscribe(topic)
+		b.core.interests.subscribe(topic)
 		if owner := decodeView(after).ring.Owner(topic); decodeView(before).ring.Owner(topic) != owner {
 			want[owner]++
 		}
@@ -51,7 +51,7 @@ func TestInterruptedAnnouncementsEndWithTheRightInterests(t *testing.T) {
 		b := newBench(rt)
 		c, streams := b.core, map[string]*stream{}
 		for _, topic := range names {
-			c.topics.add(topic)
+			c.interests.topics.add(topic)
 		}
 		for _, id := range ids {
 			streams[id] = b.attach(id, viewOf(ids...))
@@ -65,14 +65,14 @@ func TestInterruptedAnnouncementsEndWithTheRightInterests(t *testing.T) {
 				}
 				c.elect(&b.fx)
 			case 2:
-				c.announceStep()
+				c.interests.announceStep()
 			case 3:
 				for _, topic := range names[rapid.IntRange(0, 100).Draw(rt, "first"):][:50] {
-					if slices.Contains(*c.topics.bucket(topic), topic) {
-						c.unsubscribe(topic)
+					if slices.Contains(*c.interests.topics.bucket(topic), topic) {
+						c.interests.unsubscribe(topic)
 					} else {
-						c.subscribe(topic)
-						delete(c.pending, topic) // its join is confirmed
+						c.interests.subscribe(topic)
+						delete(c.interests.pending, topic) // its join is confirmed
 					}
 				}
 			default:
@@ -83,8 +83,8 @@ func TestInterruptedAnnouncementsEndWithTheRightInterests(t *testing.T) {
 		c.announceRest()
 		for id, s := range streams {
 			want := map[string]bool{}
-			for topic := range c.topics.all() {
-				if c.adopted.ring.Owner(topic) == id {
+			for topic := range c.interests.topics.all() {
+				if c.fleet.adopted.ring.Owner(topic) == id {
 					want[topic] = true
 				}
 			}

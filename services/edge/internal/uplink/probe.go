@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/ring"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -120,6 +121,42 @@ func (p *prober) reconcile(ctx context.Context) {
 	}
 	p.request.Store(request)
 	p.startAndStop(ctx, wanted)
+}
+
+// served describes the edge's group for the prober. routers has the ready routers of the adopted view, and is empty
+// unless the edge is ready and attached. own has the addresses of all routers in the reported views that match the
+// adopted one, and others has the addresses in the remaining views.
+func (c *core) served() (routers []*meshv1.Member, own, others []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	for stream := range c.fleet.attached {
+		addresses := &others
+		if stream.view.hash == c.fleet.adopted.hash {
+			addresses = &own
+		}
+		for _, m := range stream.view.members {
+			if m.Role == cluster.RoleRouter && !slices.Contains(*addresses, m.Address) {
+				*addresses = append(*addresses, m.Address)
+			}
+		}
+	}
+
+	if c.reach.ready && len(own) > 0 {
+		for _, m := range c.fleet.adopted.members {
+			if m.Role == cluster.RoleRouter && m.State == cluster.StateReady {
+				routers = append(routers, &meshv1.Member{Id: m.ID, Incarnation: m.Incarnation, Address: m.Address})
+			}
+		}
+	}
+	return routers, own, others
+}
+
+// setOutside passes the routers of other groups to the fleet.
+func (c *core) setOutside(routers map[ring.Member]bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fleet.setOutside(routers)
 }
 
 // targets returns the given addresses and all that their probes have led to, directly or indirectly. It omits the

@@ -116,7 +116,7 @@ func (w *world) check() {
 		delete(w.asked, topic)
 		w.joined[topic] = err == nil
 		if err != nil {
-			w.core.unsubscribe(topic) // like the hub
+			w.core.interests.unsubscribe(topic) // like the hub
 		}
 	}
 	clear(w.confirmed)
@@ -148,12 +148,12 @@ func (w *world) settle() {
 		}
 		w.check()
 	}
-	if len(w.asked) > 0 || !w.core.reach.ready || len(w.core.flows) > 0 || w.core.buffered != 0 || w.core.bufferedBytes != 0 {
-		w.rt.Fatalf("after all work: %d waiting joins, ready %v, %d flows, %d buffered publishes", len(w.asked), w.core.reach.ready, len(w.core.flows), w.core.buffered)
+	if len(w.asked) > 0 || !w.core.reach.ready || len(w.core.publisher.flows) > 0 || w.core.publisher.buffered != 0 || w.core.publisher.bufferedBytes != 0 {
+		w.rt.Fatalf("after all work: %d waiting joins, ready %v, %d flows, %d buffered publishes", len(w.asked), w.core.reach.ready, len(w.core.publisher.flows), w.core.publisher.buffered)
 	}
-	for topic := range w.core.topics.all() {
+	for topic := range w.core.interests.topics.all() {
 		for id, s := range w.streams {
-			if s.interests[topic] != (w.core.adopted.ring.Owner(topic) == id) {
+			if s.interests[topic] != (w.core.fleet.adopted.ring.Owner(topic) == id) {
 				w.rt.Fatalf("interest in %s at %s: %v", topic, id, s.interests[topic])
 			}
 		}
@@ -208,13 +208,13 @@ func TestNoPublishIsLostTwiceOrLate(t *testing.T) {
 				topic := w.topic()
 				if _, asked := w.asked[topic]; !asked && !w.joined[topic] {
 					w.asked[topic] = w.now
-					w.core.subscribe(topic)
+					w.core.interests.subscribe(topic)
 				}
 			},
 			"drop": func(*rapid.T) {
 				if topic := w.topic(); w.joined[topic] {
 					delete(w.joined, topic)
-					w.core.unsubscribe(topic)
+					w.core.interests.unsubscribe(topic)
 				}
 			},
 			"pass": func(rt *rapid.T) {

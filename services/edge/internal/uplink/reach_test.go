@@ -92,7 +92,7 @@ func TestTimeoutsExcludeStoppedTime(t *testing.T) {
 	v := viewOf("a", "b")
 	s := b.attach("a", v)
 	topic := owned("a", "a", "b")
-	b.core.subscribe(topic)
+	b.core.interests.subscribe(topic)
 	published := b.publish(topic, "1")
 	b.pass(SweepInterval) // detects that b
 	b.now = b.now.Add(time.Minute)
@@ -111,7 +111,7 @@ func TestTimeoutsExcludeStoppedTime(t *testing.T) {
 
 func TestOnlyConfirmedTopicsFailForARouterThatWasReady(t *testing.T) {
 	b, both := newBench(t), viewOf("a", "b")
-	b.core.subscribe(owned("a", "a", "b"))
+	b.core.interests.subscribe(owned("a", "a", "b"))
 	a := b.attach("a", both)
 	if b.failed != nil {
 		t.Fatal("the first router of an edge failed topics whose joins wait")

@@ -21,13 +21,10 @@ func processesOf(absent []*meshv1.AbsentRouter) (processes []ring.Member) {
 }
 
 // handleAbsent handles the absent routers that the router of a stream reports, in place of those before.
-func (c *core) handleAbsent(stream *routerStream, before, absent []ring.Member, fx *effects) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
-	maps.DeleteFunc(c.absent, func(_ ring.Member, at time.Time) bool { return c.now.Sub(at) >= inboxLifetime })
+func (d *gapDetector) handleAbsent(stream *routerStream, before, absent []ring.Member, fx *effects) {
+	maps.DeleteFunc(d.absent, func(_ ring.Member, at time.Time) bool { return d.clock.now.Sub(at) >= inboxLifetime })
 	for _, router := range absent {
-		c.absent[router] = c.now
+		d.absent[router] = d.clock.now
 	}
 
 	// A router that joins only catches up with its peers.
@@ -37,36 +34,36 @@ func (c *core) handleAbsent(stream *routerStream, before, absent []ring.Member, 
 
 	// The returned router can leave before it has met this edge, so the round does not wait for a stream to it.
 	for _, router := range before {
-		in := c.inboxes[router.ID]
+		in := d.inboxes[router.ID]
 		hasServed := in != nil && in.incarnation == router.Incarnation && in.served
 		switch {
 		case slices.Contains(absent, router):
 		case !hasServed:
-			c.doubtAll(fx)
-		case c.streams[router.ID] == nil:
-			in.returned, in.wallReturned = c.now, c.swept
+			d.doubtAll(fx)
+		case d.fleet.streams[router.ID] == nil:
+			in.returned, in.wallReturned = d.clock.now, d.clock.swept
 		}
 	}
 }
 
 // awaitReturned gives up on a router that has returned to its peers, but has no stream to this edge. If its absence has
 // ended with a round, the clients have been told since then, and are not told again.
-func (c *core) awaitReturned(in *inbox, fx *effects) {
-	if in.returned.IsZero() || c.now.Sub(in.returned) < continueTime {
+func (d *gapDetector) awaitReturned(in *inbox, fx *effects) {
+	if in.returned.IsZero() || d.clock.now.Sub(in.returned) < continueTime {
 		return
 	}
 
 	in.returned = time.Time{}
-	if c.hasConfirmedTopics() && in.wallReturned.After(fx.doubtUpTo) {
+	if d.hasConfirmedTopics() && in.wallReturned.After(fx.doubtUpTo) {
 		fx.doubtUpTo = in.wallReturned
 	}
 }
 
 // doubtIfReturned handles a stream that continues no earlier one.
-func (c *core) doubtIfReturned(stream *routerStream, fx *effects) {
-	if _, wasAbsent := c.absent[ring.Member{ID: stream.id, Incarnation: stream.incarnation}]; wasAbsent {
-		c.doubtAll(fx)
+func (d *gapDetector) doubtIfReturned(stream *routerStream, fx *effects) {
+	if _, wasAbsent := d.absent[stream.router()]; wasAbsent {
+		d.doubtAll(fx)
 	}
 }
 
-func (c *core) doubtAll(fx *effects) { fx.doubt = fx.doubt || c.hasConfirmedTopics() }
+func (d *gapDetector) doubtAll(fx *effects) { fx.doubt = fx.doubt || d.hasConfirmedTopics() }

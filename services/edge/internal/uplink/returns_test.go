@@ -32,7 +32,7 @@ func TestOwnRoundAfterAnAbsence(t *testing.T) {
 			var s *stream
 
 			steps := map[string]func(){
-				"join":            func() { b.core.subscribe("topic"); survivor.deliverFor(time.Second, true) },
+				"join":            func() { b.core.interests.subscribe("topic"); survivor.deliverFor(time.Second, true) },
 				"absent":          func() { b.core.handleAbsent(survivor.stream, absent, absent, &b.fx) },
 				"back":            func() { b.core.handleAbsent(survivor.stream, absent, nil, &b.fx) },
 				"back-at-joining": func() { b.core.handleAbsent(b.attach("c", viewOf("a")).stream, absent, nil, &b.fx) },

@@ -5,9 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/queue"
+	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -46,27 +48,23 @@ type routerStream struct {
 	inbox       *inbox // of the router, set by its hello
 	view        *view  // last view that the router reported; nil before the first
 
-	lastStep      uint64 // seq of the last interest step
-	nextBucket    int    // index of the next bucket of topics to announce
-	incremental   bool   // the announcement has only the topics whose owner has changed
-	announcedStep uint64 // last step of the latest announcement; 0 while it is incomplete
-	ackedStep     uint64 // last step that the router acknowledged
-	ackedView     uint64 // hash of the router's view at this acknowledgement
-
+	lastStep  uint64 // seq of the last interest step
+	ackedStep uint64 // last step that the router acknowledged
+	ackedView uint64 // hash of the router's view at this acknowledgement
 	session   uint64 // of the deliveries; 0 if the router has named none
 	delivered uint64 // number of the last delivery that the hub has
 
-	waiting []sentJoin // joins that wait for an acknowledgement, by seq
-	window  window
-	lag     lag
+	announcement        // owned by [interests]
+	window       window // owned by [publisher]
+	lag          lag    // owned by [gapDetector]
 }
 
-// sentJoin is a topic whose joins are confirmed when the router acknowledges an interest
-// step.
-type sentJoin struct {
-	seq   uint64
-	topic string
-	join  *pendingJoin
+// router identifies the process at the other end. It needs the hello.
+func (s *routerStream) router() ring.Member { return ring.Member{ID: s.id, Incarnation: s.incarnation} }
+
+// leaving reports whether the router's own last view lists it as leaving.
+func (s *routerStream) leaving() bool {
+	return stateOf(s.view.members, s.id, s.incarnation) == cluster.StateLeaving
 }
 
 // item is one entry in the queue to a router. Only one field besides size is set. An
@@ -152,6 +150,12 @@ func (s *routerStream) sendStep(interest *meshv1.Interest) uint64 {
 	}
 	s.push(item{interest: interest, size: size})
 	return s.lastStep
+}
+
+// ping queues an empty interest step and returns its seq. Routers acknowledge it behind the deliveries that they have
+// queued.
+func (s *routerStream) ping(adopted view) uint64 {
+	return s.sendStep(&meshv1.Interest{View: adopted.hash})
 }
 
 // publish is one publish and its protobuf messages, in one allocation.

@@ -102,7 +102,7 @@ func TestReceiverAnnouncesOnlyTheFirstTopics(t *testing.T) {
 	for _, size := range []int{10_000, 100_000} {
 		b := newBench(t)
 		for i := range size {
-			b.core.subscribe(fmt.Sprint("room:", i))
+			b.core.interests.subscribe(fmt.Sprint("room:", i))
 		}
 
 		s := b.greet("a", 1)
@@ -126,7 +126,7 @@ func TestAcknowledgementVisitsOnlyItsJoins(t *testing.T) {
 		s := b.attach("a", v)
 		first := s.stream.lastStep + 1
 		for i := range size {
-			b.core.subscribe(fmt.Sprint("room:", i))
+			b.core.interests.subscribe(fmt.Sprint("room:", i))
 		}
 		last := &s.stream.waiting[size-1]
 

@@ -23,6 +23,28 @@ const (
 	backlogTime = 9 * time.Second
 )
 
+// gapDetector remembers each router process from one stream to the next, and reports a gap when that process may have
+// ordered messages that will not arrive. lag.go and returns.go have further evidence for it. The invariants are:
+//   - A process is forgotten only after [gapDetector.endTenure], which reports its gap if it has one.
+//   - The end of a stream causes at most one gap.
+//   - An edge without confirmed topics has no gaps.
+type gapDetector struct {
+	clock              *clock
+	fleet              *fleet
+	hasConfirmedTopics func() bool
+
+	inboxes  map[string]*inbox         // by router id
+	replaced map[string]*inbox         // the earlier processes of routers that have restarted, until the next tick
+	absent   map[ring.Member]time.Time // when routers have last reported these as absent
+}
+
+func newGapDetector(clock *clock, fleet *fleet, hasConfirmedTopics func() bool) *gapDetector {
+	return &gapDetector{
+		clock: clock, fleet: fleet, hasConfirmedTopics: hasConfirmedTopics,
+		inboxes: map[string]*inbox{}, replaced: map[string]*inbox{}, absent: map[ring.Member]time.Time{},
+	}
+}
+
 // remainder is what a router may still have for this edge after their stream has ended. The order of the values
 // matters: until the next stream begins, new evidence can only raise the remainder.
 type remainder int
@@ -78,13 +100,10 @@ func stateOf(members []member, id string, incarnation uint64) cluster.State {
 	return ""
 }
 
-// hasConfirmedTopics reports whether a client can have missed anything. Joins that still wait have not.
-func (c *core) hasConfirmedTopics() bool { return c.topics.count > len(c.pending) }
-
 // interruptOwned reports a gap in the topics that a router owns in any of the views. g.why follows its id in the log.
-func (c *core) interruptOwned(id string, g gap, fx *effects, views ...ring.Ring) {
+func (d *gapDetector) interruptOwned(id string, g gap, fx *effects, views ...ring.Ring) {
 	isOwner := slices.ContainsFunc(views, func(view ring.Ring) bool { return view.Has(id) })
-	if !isOwner || !c.hasConfirmedTopics() {
+	if !isOwner || !d.hasConfirmedTopics() {
 		return
 	}
 
@@ -103,50 +122,83 @@ func including(view ring.Ring, id string) ring.Ring {
 	return ring.New(append(slices.Clone(view.Members()), ring.Member{ID: id})...)
 }
 
+// greet gives a stream the inbox of the process that has sent its hello. A rejected stream counts as open too, because
+// [core.detach] subtracts it in any case.
+func (d *gapDetector) greet(stream *routerStream, accepted bool) {
+	previous := d.inboxes[stream.id]
+	stream.inbox = previous
+	if previous == nil || previous.incarnation != stream.incarnation {
+		stream.inbox = &inbox{incarnation: stream.incarnation}
+	}
+	stream.inbox.used = d.clock.now
+	if !stream.bootstrap {
+		stream.inbox.openStreams++
+	}
+
+	if accepted && stream.inbox != previous {
+		d.replace(stream.id, stream.inbox)
+	}
+}
+
+// replace records another process of a router. The next tick decides whether the previous one has lost messages.
+func (d *gapDetector) replace(id string, next *inbox) {
+	if previous := d.inboxes[id]; previous != nil {
+		d.replaced[id] = previous
+	}
+	d.inboxes[id] = next
+}
+
 // beginTenure handles the first view of a stream. A router that already owns topics at the first contact may have
 // ordered messages without this edge, so these topics have a gap. A router that joins as planned owns nothing yet.
-func (c *core) beginTenure(stream *routerStream, fx *effects) {
+func (d *gapDetector) beginTenure(stream *routerStream, fx *effects) {
 	if !stream.inbox.seen {
-		c.interruptOwned(stream.id, gap{why: " was ready before this edge connected"}, fx, stream.view.ring)
+		d.interruptOwned(stream.id, gap{why: " was ready before this edge connected"}, fx, stream.view.ring)
 	}
 	if !stream.inbox.served && !stream.bootstrap {
 		stream.inbox.served = true
-		c.doubtIfReturned(stream, fx)
+		d.doubtIfReturned(stream, fx)
 	}
 	if !stream.bootstrap {
 		stream.inbox.returned = time.Time{}
 	}
 
-	stream.lag = lag{lastHeard: c.now, behind: stream.inbox.remainder == remainderBacklog}
+	stream.lag = lag{lastHeard: d.clock.now, behind: stream.inbox.remainder == remainderBacklog}
 	stream.inbox.seen = true
 	stream.inbox.remainder = remainderNone
 	stream.inbox.exiting = false
 }
 
+// reportMissed interrupts the topics that the stream's router owns, because some of their messages may be
+// lost. A router that was disconnected may not be in the view yet, so its topics are
+// computed as if it were.
+func (d *gapDetector) reportMissed(stream *routerStream, fx *effects) {
+	// The router may have owned other topics when its previous stream ended.
+	missed := gap{why: " no longer has the deliveries that this edge missed", ended: stream.inbox.wallEnded}
+	d.interruptOwned(stream.id, missed, fx, including(d.fleet.adopted.ring, stream.id), stream.inbox.ring)
+	d.doubtIfReturned(stream, fx)
+}
+
 // noteLateOwners handles a view that has arrived late. A router that has become ready in it may already have ordered
 // messages, and may exit before the edge hears from it. The edge therefore assumes a backlog at each such router,
 // unless it has a stream to it that is up to date.
-func (c *core) noteLateOwners(before, after ring.Ring) {
+func (d *gapDetector) noteLateOwners(before, after ring.Ring) {
 	for _, m := range after.Members() {
 		if before.Has(m.ID) {
 			continue
 		}
-		if stream := c.streams[m.ID]; stream != nil {
-			stream.lag.behind = stream.lag.late(c.now)
+		if stream := d.fleet.streams[m.ID]; stream != nil {
+			stream.lag.behind = stream.lag.late(d.clock.now)
 			continue
 		}
 
-		in := c.inboxes[m.ID]
+		in := d.inboxes[m.ID]
 		if in == nil || in.incarnation < m.Incarnation {
-			if in != nil {
-				c.replaced[m.ID] = in
-			}
-			in = &inbox{incarnation: m.Incarnation, used: c.now}
-			c.inboxes[m.ID] = in
+			in = &inbox{incarnation: m.Incarnation, used: d.clock.now}
+			d.replace(m.ID, in)
 		}
 
 		if !in.seen {
-			in.ended = c.now
+			in.ended = d.clock.now
 			in.ring = after
 		}
 		in.waited = 0
@@ -155,92 +207,95 @@ func (c *core) noteLateOwners(before, after ring.Ring) {
 }
 
 // interruptTenure handles the end of a stream, and records what its router may have left undelivered.
-func (c *core) interruptTenure(stream *routerStream, fx *effects) {
-	other := c.streams[stream.id]
+func (d *gapDetector) interruptTenure(stream *routerStream, fx *effects) {
+	stream.inbox.used = d.clock.now
+	if stream.left || stream.leaving() {
+		stream.inbox.left = true
+	}
+
+	other := d.fleet.streams[stream.id]
 	continued := other != nil && other.inbox == stream.inbox
 	if stream.bootstrap || continued {
 		return
 	}
 
-	stream.inbox.ended = c.now
-	stream.inbox.wallEnded = c.swept
+	stream.inbox.ended = d.clock.now
+	stream.inbox.wallEnded = d.clock.swept
 	stream.inbox.waited = 0
 	stream.inbox.ring = stream.view.ring
-	stream.inbox.remainder = c.remainderOf(stream)
+	stream.inbox.remainder = d.remainderOf(stream)
 
 	// If the router has restarted in the meantime, no stream can continue this one.
-	if c.inboxes[stream.id] != stream.inbox {
-		c.endTenure(stream.id, stream.inbox, fx)
+	if d.inboxes[stream.id] != stream.inbox {
+		d.endTenure(stream.id, stream.inbox, fx)
 	}
 }
 
 // remainderOf estimates what the router still had for this edge when the stream ended.
-func (c *core) remainderOf(stream *routerStream) remainder {
+func (d *gapDetector) remainderOf(stream *routerStream) remainder {
 	// If the router's view lacks some of the edge's owners, it has taken over their topics and may still be running.
-	separated := slices.ContainsFunc(c.adopted.ring.Members(), func(m ring.Member) bool {
+	separated := slices.ContainsFunc(d.fleet.adopted.ring.Members(), func(m ring.Member) bool {
 		return m.ID != stream.id && !stream.view.ring.Has(m.ID)
 	})
 
 	switch {
-	case stateOf(stream.view.members, stream.id, stream.incarnation) == cluster.StateLeaving:
+	case stream.leaving():
 		return remainderSettled
 	case stream.lag.behind || stream.dismissed:
 		return remainderBacklog
 	case !stream.view.ring.Has(stream.id):
 		return remainderNone
-	case separated || c.mayHaveStalled(stream):
+	case separated || d.mayHaveStalled(stream):
 		return remainderUnknown
 	}
 	return remainderNone
 }
 
 // notePortClosed records that the machine of a router has refused or closed a connection.
-func (c *core) notePortClosed(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if in := c.inboxes[id]; in != nil && c.streams[id] == nil {
+func (d *gapDetector) notePortClosed(id string) {
+	if in := d.inboxes[id]; in != nil && d.fleet.streams[id] == nil {
 		in.exiting = true
 	}
 }
 
 // watchTenures checks the routers that have no stream, and ends the tenure of each that has restarted or is overdue.
-func (c *core) watchTenures(fx *effects) {
-	for id, in := range c.replaced {
-		c.endTenure(id, in, fx)
+func (d *gapDetector) watchTenures(fx *effects) {
+	for id, in := range d.replaced {
+		d.endTenure(id, in, fx)
 	}
-	clear(c.replaced)
+	clear(d.replaced)
 
-	for id, in := range c.inboxes {
-		if c.streams[id] != nil {
+	for id, in := range d.inboxes {
+		if d.fleet.streams[id] != nil {
 			continue
 		}
-		if c.now.Sub(in.used) >= inboxLifetime {
-			c.endTenure(id, in, fx)
-			delete(c.inboxes, id)
+		if d.clock.now.Sub(in.used) >= inboxLifetime {
+			d.endTenure(id, in, fx)
+			delete(d.inboxes, id)
 			continue
 		}
 
-		c.followReports(id, in)
-		c.awaitReturned(in, fx)
+		d.followReports(id, in)
+		d.awaitReturned(in, fx)
 		in.waited += SweepInterval
 
 		// A router that has closed a healthy stream has crashed, also if its address has vanished with it.
-		exited := (in.exiting || in.remainder == remainderNone) && stateOf(c.known, id, in.incarnation) == ""
-		goneForGood := exited && c.now.Sub(in.ended) >= continueTime
+		exited := (in.exiting || in.remainder == remainderNone) && stateOf(d.fleet.known, id, in.incarnation) == ""
+		goneForGood := exited && d.clock.now.Sub(in.ended) >= continueTime
 		backlogOverdue := in.remainder == remainderBacklog && in.waited >= backlogTime
 		overdue := goneForGood || backlogOverdue
 		if overdue && in.openStreams == 0 {
-			c.endTenure(id, in, fx)
+			d.endTenure(id, in, fx)
 		}
 	}
 }
 
 // followReports records what the adopted view reports about a router without a stream. If the router is leaving or
 // stays ready, it has outlived the stream, and may have ordered further messages.
-func (c *core) followReports(id string, in *inbox) {
-	state := stateOf(c.adopted.members, id, in.incarnation)
+func (d *gapDetector) followReports(id string, in *inbox) {
+	state := stateOf(d.fleet.adopted.members, id, in.incarnation)
 	leaves := state == cluster.StateLeaving
-	outlives := state == cluster.StateReady && c.now.Sub(in.ended) >= c.ownerWaitLimit(id, outliveTime)
+	outlives := state == cluster.StateReady && d.clock.now.Sub(in.ended) >= d.fleet.ownerWaitLimit(id, outliveTime, d.clock.timeout)
 	if leaves || outlives {
 		in.raise(remainderUnknown)
 	}
@@ -254,7 +309,7 @@ func (c *core) followReports(id string, in *inbox) {
 
 // endTenure interrupts the topics of which a router may have messages left. The edge can have missed its last views
 // too, in which it became ready or took over further topics.
-func (c *core) endTenure(id string, in *inbox, fx *effects) {
+func (d *gapDetector) endTenure(id string, in *inbox, fx *effects) {
 	neverOwned := in.remainder == remainderNone && !in.ring.Has(id)
 	if in.ended.IsZero() || in.remainder == remainderSettled || neverOwned {
 		return
@@ -271,5 +326,5 @@ func (c *core) endTenure(id string, in *inbox, fx *effects) {
 	}
 
 	in.remainder = remainderSettled
-	c.interruptOwned(id, g, fx, including(in.ring, id), including(c.adopted.ring, id))
+	d.interruptOwned(id, g, fx, including(in.ring, id), including(d.fleet.adopted.ring, id))
 }

@@ -14,7 +14,7 @@ func (s *stream) deliverFor(d time.Duration, keepsUp bool) {
 		s.bench.core.handleDelivered(s.stream, &meshv1.Position{Session: 1, Number: s.stream.delivered + 2}, &s.bench.fx)
 		if keepsUp {
 			s.carryAll()
-			s.ackInterest(s.bench.core.adopted.hash)
+			s.ackInterest(s.bench.core.fleet.adopted.hash)
 		}
 		s.bench.pass(SweepInterval)
 	}
@@ -52,7 +52,7 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 			b, both := newBench(t), viewOf("a", "b")
 			topic, other := owned("b", "a", "b"), owned("a", "a", "b")
 			survivor, s := b.attach("a", both), b.attach("b", both)
-			b.core.subscribe(topic)
+			b.core.interests.subscribe(topic)
 			s.deliverFor(time.Second, true)
 
 			leaving := viewOf("a", "b")
@@ -97,7 +97,7 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 func TestNoticeAboutAnOwnerThatALaggingEdgeNeverMet(t *testing.T) {
 	b, topic := newBench(t), owned("b", "a", "b")
 	s := b.attach("a", viewOf("a"))
-	b.core.subscribe(topic)
+	b.core.interests.subscribe(topic)
 	s.deliverFor(time.Second, true)
 	s.deliverFor(time.Second, false)
 

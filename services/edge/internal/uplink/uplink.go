@@ -2,7 +2,6 @@ package uplink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -29,18 +28,6 @@ type Config struct {
 	Incarnation uint64 // of the edge
 	Version     string // of the edge's software
 	QueueBytes  int    // limits the publishes that wait for one router, and those that wait for an owner
-}
-
-// Validate returns all errors in c.
-func (c Config) Validate() error {
-	var errs []error
-	if c.ID == "" {
-		errs = append(errs, errors.New("uplink: the id of the edge is empty"))
-	}
-	if c.QueueBytes <= 0 {
-		errs = append(errs, fmt.Errorf("uplink-bytes: must be positive, got %d", c.QueueBytes))
-	}
-	return errors.Join(errs...)
 }
 
 // Seeds provides the addresses of some routers for the first connection. Its methods do
@@ -118,7 +105,7 @@ type Uplink struct {
 	core     *core
 	prober   *prober
 	counters counters
-	absences absences
+	absences *absences
 	rounds   rounds
 	lapses   *lapses
 	running  sync.WaitGroup // the goroutines of links and probes, and those that visit all topics
@@ -126,11 +113,11 @@ type Uplink struct {
 
 // New returns an uplink. It connects in [Uplink.Run].
 func New(cfg Config, deps Deps) *Uplink {
-	u := &Uplink{cfg: cfg, deps: deps, core: newCore(cfg.QueueBytes, time.Now())}
-	u.core.timeout = deps.FailureTimeout
-	u.rounds.told = time.Now()
-	u.lapses = newLapses(time.Now())
-	u.absences.reports = map[ring.Member]absenceReport{}
+	now := time.Now()
+	u := &Uplink{
+		cfg: cfg, deps: deps, core: newCore(cfg.QueueBytes, deps.FailureTimeout, now),
+		absences: newAbsences(), rounds: rounds{told: now}, lapses: newLapses(now),
+	}
 	u.prober = &prober{uplink: u, probes: map[string]*probe{}}
 	u.counters.createHistograms(deps.Meter)
 	return u
@@ -138,10 +125,18 @@ func New(cfg Config, deps Deps) *Uplink {
 
 // Subscribe registers the interest in a topic with its owner. Call it for the first
 // subscriber of the topic. [Local.Confirm] reports the result.
-func (u *Uplink) Subscribe(topic string) { u.core.subscribe(topic) }
+func (u *Uplink) Subscribe(topic string) {
+	u.core.mu.Lock()
+	defer u.core.mu.Unlock()
+	u.core.interests.subscribe(topic)
+}
 
 // Unsubscribe removes the interest in a topic that has no more subscribers.
-func (u *Uplink) Unsubscribe(topic string) { u.core.unsubscribe(topic) }
+func (u *Uplink) Unsubscribe(topic string) {
+	u.core.mu.Lock()
+	defer u.core.mu.Unlock()
+	u.core.interests.unsubscribe(topic)
+}
 
 // Publish sends b to the owner of its topic. done is called once. Its error is nil if
 // the owner has accepted b, and [channel.ErrUnavailable] or [channel.ErrOverloaded] if
@@ -155,11 +150,28 @@ func (u *Uplink) Publish(b channel.Broadcast, done func(error)) {
 	}
 }
 
+// FlushUntil calls done when the hub has the deliveries that the routers with these ids had queued before the call.
+// It does not wait for a router that has left, nor for longer than [OwnerTimeout] for each router, unless the
+// option failure_timeout extends that. last is the position of the last such delivery at one of the routers, and saves
+// the round trip to that router. It may be nil.
+func (u *Uplink) FlushUntil(routers []string, last *meshv1.Position, done func()) {
+	for i, id := range routers {
+		flushRest := done
+		if rest := routers[i+1:]; len(rest) > 0 {
+			flushRest = func() { u.FlushUntil(rest, last, done) }
+		}
+		if waits := u.core.addBarrier(id, last, flushRest); waits {
+			return
+		}
+	}
+	done()
+}
+
 // View returns the hash of the adopted view, and its routers.
 func (u *Uplink) View() (uint64, ring.Ring) {
 	u.core.mu.Lock()
 	defer u.core.mu.Unlock()
-	return u.core.adopted.hash, u.core.adopted.ring
+	return u.core.fleet.adopted.hash, u.core.fleet.adopted.ring
 }
 
 // Published returns the number of calls of [Uplink.Publish].
@@ -221,7 +233,7 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 		m.reconcile(runCtx)
 		select {
 		case <-ctx.Done():
-		case <-u.core.changed:
+		case <-u.core.fleet.changed:
 		case <-tick.C:
 			u.deps.Limits.ReachedInTotal(steps.UplinkQueue, uint64(max(u.counters.overloaded.Load(), 0)))
 			// The time in the tick can be from before a pause of the process, and would hide that pause.
@@ -297,19 +309,7 @@ func (u *Uplink) apply(fx *effects, local Local, watch *proc.Loop) {
 		u.rounds.reported(fx.doubtUpTo, time.Now())
 	}
 
-	// The slices are reused, and must not keep the callbacks alive.
-	clear(fx.answered)
-	clear(fx.flushed)
-	clear(fx.confirmed)
-	fx.answered = fx.answered[:0]
-	fx.flushed = fx.flushed[:0]
-	fx.confirmed = fx.confirmed[:0]
-	fx.announcing = false
-	fx.lost = nil
-	fx.lostAll = nil
-	fx.gaps = nil
-	fx.doubt = false
-	fx.doubtUpTo = time.Time{}
+	fx.reset()
 }
 
 // overrides returns what the edge knows of the operators' decisions, or nil.

@@ -1,26 +1,12 @@
 package uplink
 
 import (
-	"fmt"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 )
-
-func TestConfigNeedsAnIDAndAQueue(t *testing.T) {
-	for want, cfg := range map[string]Config{
-		"<nil>":                          {ID: "e1", QueueBytes: 1},
-		"the id of the edge is empty":    {QueueBytes: 1},
-		"uplink-bytes: must be positive": {ID: "e1"},
-	} {
-		if got := fmt.Sprint(cfg.Validate()); !strings.Contains(got, want) {
-			t.Errorf("%+v: got %s, want %s", cfg, got, want)
-		}
-	}
-}
 
 func TestBroadcastReturnsAsItWasPublished(t *testing.T) {
 	for _, want := range []channel.Broadcast{

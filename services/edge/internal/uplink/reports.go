@@ -16,17 +16,23 @@ import (
 )
 
 // A router that cannot reach another does not know whether that one still acknowledges messages, and a new router does
-// not even know that it exists. The edge is their witness. docs/decisions/recovery-guarantee.md has the reasons.
+// not even know that it exists. So the edge reports to each router which others are absent, and which are its
+// rivals. docs/decisions/recovery-guarantee.md has the reasons.
 
 // handOnTime is the time in which the remaining routers learn what a lost one knew, or notice its loss themselves.
 const handOnTime = failure.Max + 5*time.Second
 
-// absences keeps the absent routers that each router has last reported, until another router has outlived it.
+// absences keeps the absent routers that the edge reports. All methods may be called concurrently. The invariants are:
+//   - Only the next report of its sender replaces a report.
+//   - A report expires only when another router reports after [handOnTime], so it outlasts a time without routers.
+//   - No report is empty.
 type absences struct {
 	mu      sync.Mutex
 	reports map[ring.Member]absenceReport // by their sender, or by the router that the edge has lost itself
-	losses  uint64                        // how often the edge has lost all routers of a view
+	version uint64                        // begins at 1, and rises whenever the edge has lost all routers of a view
 }
+
+func newAbsences() *absences { return &absences{reports: map[ring.Member]absenceReport{}, version: 1} }
 
 type absenceReport struct {
 	at     time.Time
@@ -73,7 +79,7 @@ func (a *absences) lostAll(lost lostRouters, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.add(lost, now)
-	a.losses++
+	a.version++
 }
 
 // add appends each router to its own report, so that its next report withdraws the entry. The caller holds mu.
@@ -90,28 +96,16 @@ func (a *absences) add(lost lostRouters, now time.Time) {
 	}
 }
 
-// changes returns a function for the messages of one stream. It returns all absent routers at its first call, and again
-// after each call of lostAll.
-func (a *absences) changes() func() []*meshv1.AbsentRouter {
-	var sent uint64
-	first := true
-	return func() []*meshv1.AbsentRouter {
-		a.mu.Lock()
-		losses := a.losses
-		a.mu.Unlock()
-
-		if !first && losses == sent {
-			return nil
-		}
-		first, sent = false, losses
-		return a.all(time.Now())
-	}
-}
-
-// all returns the absent routers of all reports. A router can be listed several times.
-func (a *absences) all(now time.Time) (absent []*meshv1.AbsentRouter) {
+// changes returns the absent routers of all reports, unless a stream has already sent this version. sent belongs to
+// that stream, and begins at 0. A router can be listed several times.
+func (a *absences) changes(sent *uint64, now time.Time) (absent []*meshv1.AbsentRouter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
+	if *sent == a.version {
+		return nil
+	}
+	*sent = a.version
 
 	for _, r := range a.reports {
 		absent = append(absent, r.aged(now)...)
@@ -128,22 +122,19 @@ func (r absenceReport) aged(now time.Time) (absent []*meshv1.AbsentRouter) {
 	return absent
 }
 
-// noteIfLastOfItsView handles a stream that was just detached. The caller holds mu.
-func (c *core) noteIfLastOfItsView(ended *routerStream, fx *effects) {
-	if ended.left || stateOf(ended.view.members, ended.id, ended.incarnation) == cluster.StateLeaving {
-		ended.inbox.left = true
-	}
-
-	stray := c.outside[ring.Member{ID: ended.id, Incarnation: ended.incarnation}] // the edge has not served its group
+// lostWith returns the owners that the edge has lost with a detached stream, if that was its last one to the routers
+// of their view. Otherwise it returns nil.
+func (d *gapDetector) lostWith(ended *routerStream) *lostRouters {
+	stray := d.fleet.outside[ended.router()] // the edge has not served its group
 	if ended.bootstrap || stray {
-		return
+		return nil
 	}
 
 	var owners []member
 	for _, m := range ended.view.members {
-		stream, in := c.streams[m.ID], c.inboxes[m.ID]
+		stream, in := d.fleet.streams[m.ID], d.inboxes[m.ID]
 		if stream != nil && stream.incarnation == m.Incarnation {
-			return
+			return nil
 		}
 
 		// Routers that stop together can exit before gossip has told them of each other.
@@ -153,9 +144,10 @@ func (c *core) noteIfLastOfItsView(ended *routerStream, fx *effects) {
 		}
 	}
 
-	if len(owners) > 0 {
-		fx.lostAll = &lostRouters{owners, len(ended.view.ring.Members()), ended.site}
+	if len(owners) == 0 {
+		return nil
 	}
+	return &lostRouters{owners, len(ended.view.ring.Members()), ended.site}
 }
 
 // owner returns the router of a regular stream, if it owns topics in its own last view.
@@ -180,8 +172,8 @@ func (c *core) rivalsOf(stream *routerStream) (rivals []member) {
 	if _, owns := stream.owner(); !owns {
 		return nil
 	}
-	for id, other := range c.streams {
-		if other.view.ring.Has(stream.id) || c.outside[ring.Member{ID: id, Incarnation: other.incarnation}] {
+	for _, other := range c.fleet.streams {
+		if other.view.ring.Has(stream.id) || c.fleet.outside[other.router()] {
 			continue
 		}
 		if rival, owns := other.owner(); owns {

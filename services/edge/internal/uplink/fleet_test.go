@@ -20,7 +20,7 @@ func TestAViewChangeAnnouncesEachTopicOnce(t *testing.T) {
 	}
 	const topics = 2000
 	for i := range topics {
-		b.core.subscribe(fmt.Sprint("room:", i))
+		b.core.interests.subscribe(fmt.Sprint("room:", i))
 	}
 	for _, s := range streams {
 		s.carryAll()

@@ -13,17 +13,17 @@ import (
 
 func TestAbsencesOutliveTheirReporterUntilAnotherRouterHasThem(t *testing.T) {
 	began := time.Unix(1e9, 0)
-	a := absences{reports: map[ring.Member]absenceReport{}}
+	a := newAbsences()
 	first, next := ring.Member{ID: "r", Incarnation: 1}, ring.Member{ID: "r", Incarnation: 2}
 	a.reported(first, []*meshv1.AbsentRouter{{Id: "x", Age: durationpb.New(time.Minute)}}, began)
 
 	a.reported(next, nil, began.Add(time.Second))
-	if got := a.all(began.Add(time.Hour)); len(got) != 1 || got[0].GetAge().AsDuration() != 61*time.Minute {
+	if got := a.changes(new(uint64), began.Add(time.Hour)); len(got) != 1 || got[0].GetAge().AsDuration() != 61*time.Minute {
 		t.Errorf("got %v, want x with its current age", got)
 	}
 
 	a.reported(next, nil, began.Add(time.Hour))
-	if got := a.all(began.Add(time.Hour)); len(got) > 0 {
+	if got := a.changes(new(uint64), began.Add(time.Hour)); len(got) > 0 {
 		t.Errorf("got %v, want nothing", got)
 	}
 }
@@ -74,8 +74,9 @@ func TestRoutersCountAsLostOnlyWithTheLastStreamOfTheirView(t *testing.T) {
 }
 
 func TestOpenStreamLearnsOnceOfLostRouters(t *testing.T) {
-	a := absences{reports: map[ring.Member]absenceReport{}}
-	next := a.changes()
+	a := newAbsences()
+	var sent uint64
+	next := func() []*meshv1.AbsentRouter { return a.changes(&sent, time.Now()) }
 	next()
 
 	a.lostAll(lostRouters{routers: []member{{ID: "r", Incarnation: 1}}, fleet: 1}, time.Now())
@@ -84,7 +85,7 @@ func TestOpenStreamLearnsOnceOfLostRouters(t *testing.T) {
 	}
 
 	a.reported(ring.Member{ID: "r", Incarnation: 1}, nil, time.Now())
-	if got := a.all(time.Now()); len(got) > 0 {
+	if got := a.changes(new(uint64), time.Now()); len(got) > 0 {
 		t.Errorf("got %v after the router has responded, want nothing", got)
 	}
 }
