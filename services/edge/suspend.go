@@ -8,8 +8,8 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/uplink"
 )
 
-// reasonLapse is the reason in the close frame of a suspended client.
-const reasonLapse = "the edge was unreachable"
+// reasonSuspended is the reason in the close frame of a suspended client.
+const reasonSuspended = "the edge was unreachable"
 
 // suspension is a client that waits for the close of its connection. Its channels have ended already, so this type
 // keeps what the close needs to know about them.
@@ -22,20 +22,20 @@ type suspension struct {
 
 func (s suspension) close() {
 	s.conn.SuspendOnMove(s.topics)
-	s.session.CloseSuspended(reasonLapse)
+	s.session.CloseSuspended(reasonSuspended)
 }
 
 // suspend is [uplink.Deps.Suspend]. The edge does not know whom the missed disconnects have named, so it stops all
 // clients that they can concern. The review then closes their connections at its pace.
-func (e *Edge) suspend(lapse uplink.Lapse) {
+func (e *Edge) suspend(missed uplink.Missed) {
 	// A handshake or a join that has no user yet may rest on a decision from before such a disconnect.
-	e.disconnects.Add("", 0, reasonLapse)
+	e.disconnects.Add("", 0, reasonSuspended)
 	e.directory.MissedKicks()
 
 	watch := e.deps.Telemetry.Loops.Add("suspends clients")
 	defer e.deps.Telemetry.Loops.Remove(watch)
 
-	event := protocol.Suspend{Admitted: lapse >= uplink.MissedUnknown, Guests: lapse >= uplink.MissedGuests}
+	event := protocol.Suspend{Admitted: missed >= uplink.MissedUnknown, Guests: missed >= uplink.MissedGuests}
 	var waiting []suspension
 	for _, s := range e.directory.All() {
 		watch.Begin()
@@ -43,7 +43,7 @@ func (e *Edge) suspend(lapse uplink.Lapse) {
 		if !hasConnection || !s.Open() {
 			suspended := s.Suspend(event)
 			if suspended { // an HTTP request learns that its messages were dropped
-				s.CloseSuspended(reasonLapse)
+				s.CloseSuspended(reasonSuspended)
 			}
 			continue
 		}
@@ -57,13 +57,13 @@ func (e *Edge) suspend(lapse uplink.Lapse) {
 
 	if len(waiting) > 0 {
 		e.deps.Telemetry.Log.Warn("the edge may have missed a disconnect, so the clients that it can concern reconnect",
-			"sockets", len(waiting), "certain", lapse != uplink.MissedUnknown)
+			"sockets", len(waiting), "certain", missed != uplink.MissedUnknown)
 		e.review.closeInTurn(waiting)
 	}
 }
 
 // isAway keeps the changes of presence lists from reaching a client that may be about to be suspended.
 func (e *Edge) isAway() bool {
-	_, known := e.uplink.Lapses()
+	_, known := e.uplink.MissedDisconnects()
 	return !known
 }

@@ -85,8 +85,8 @@ type Deps struct {
 	Limits *steps.Recent
 	// Draining reports whether the edge is moving all its clients away; may be nil.
 	Draining func() bool
-	// Lapses returns how often the edge has missed disconnects, and false while it cannot know; may be nil.
-	Lapses func() (count uint64, known bool)
+	// MissedDisconnects returns how often the edge has missed disconnects, and false while it cannot know; may be nil.
+	MissedDisconnects func() (count uint64, known bool)
 	// HasNamespace reports whether a pattern is that of a current namespace. The metrics of others are forgotten,
 	// unless it is nil.
 	HasNamespace func(topics string) bool
@@ -96,20 +96,20 @@ type Deps struct {
 // once.
 type Callout struct {
 	// Static after construction.
-	cfg        live.Value[Config]
-	routers    *routers
-	flush      func(routers []string, last *meshv1.Position, done func())
-	metrics    *instruments
-	log        *slog.Logger
-	tracer     telemetry.Tracer
-	limits     *steps.Recent
-	draining   func() bool // may be nil
-	lapses     func() (count uint64, known bool)
-	unfinished sync.WaitGroup  // jobs that have started, and connections that are closing
-	runCtx     context.Context // for calls without a context of their caller
-	end        context.CancelFunc
-	connect    *pool // for connections and origins
-	histories  *pool
+	cfg               live.Value[Config]
+	routers           *routers
+	flush             func(routers []string, last *meshv1.Position, done func())
+	metrics           *instruments
+	log               *slog.Logger
+	tracer            telemetry.Tracer
+	limits            *steps.Recent
+	draining          func() bool // may be nil
+	missedDisconnects func() (count uint64, known bool)
+	unfinished        sync.WaitGroup  // jobs that have started, and connections that are closing
+	runCtx            context.Context // for calls without a context of their caller
+	end               context.CancelFunc
+	connect           *pool // for connections and origins
+	histories         *pool
 
 	warnings loglimit.Limiter
 	lost     losses
@@ -131,9 +131,9 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 
 	c := &Callout{cfg: live.Fixed(cfg), flush: deps.FlushUntil, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
 	c.limits, c.draining = deps.Limits, deps.Draining
-	c.lapses = deps.Lapses
-	if c.lapses == nil {
-		c.lapses = func() (uint64, bool) { return 0, true }
+	c.missedDisconnects = deps.MissedDisconnects
+	if c.missedDisconnects == nil {
+		c.missedDisconnects = func() (uint64, bool) { return 0, true }
 	}
 
 	c.runCtx, c.end = context.WithCancel(context.Background()) //nolint:forbidigo // Run ends it

@@ -26,12 +26,12 @@ type job struct {
 	callSpec
 
 	// Static after construction.
-	callout *Callout
-	call    *callstream.Call
-	done    func(error)
-	watch   watch
-	cause   context.Context // the trace for its wait in the queue; may be nil
-	lapses  uint64          // of the edge, when the job arrived
+	callout           *Callout
+	call              *callstream.Call
+	done              func(error)
+	watch             watch
+	cause             context.Context // the trace for its wait in the queue; may be nil
+	missedDisconnects uint64          // of the edge, when the job arrived
 
 	entry   turns.Entry[*job] // belongs to the pool
 	repeats int               // of a leave, after refusals
@@ -47,7 +47,7 @@ type job struct {
 func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 	call.Method = o.Method
 	j := &job{callSpec: o, callout: c, call: call, done: done, watch: c.metrics.begin(o), cause: c.tracedWait(o)}
-	j.lapses, _ = c.lapses()
+	j.missedDisconnects, _ = c.missedDisconnects()
 
 	who := callstream.CallerOf(call.Request, c.cfg().TenantClaim)
 	c.checkTenant(call, who.Tenant)
@@ -112,7 +112,7 @@ func (j *job) attempt() {
 		j.call.Deadline = ofCaller
 	}
 
-	if j.checkLapse() != nil {
+	if j.checkDisconnects() != nil {
 		go j.awaitReturn()
 		return
 	}

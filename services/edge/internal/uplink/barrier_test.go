@@ -17,7 +17,7 @@ func TestBarrierEnds(t *testing.T) {
 	for name, end := range map[string]func(b *bench, r1, r2 *stream){
 		"with its acknowledgement": func(_ *bench, r1, _ *stream) { acknowledge(r1) },
 		"on the next stream":       func(b *bench, r1, _ *stream) { r1.end(); acknowledge(b.attach("r1", both)) },
-		"when the router has left": func(b *bench, r1, r2 *stream) { r1.end(); r2.report(viewOf("r2")); b.pass(SweepInterval) },
+		"when the router has left": func(b *bench, r1, r2 *stream) { r1.end(); r2.report(viewOf("r2")); b.pass(TickInterval) },
 		"at the timeout":           func(b *bench, _, _ *stream) { b.pass(OwnerTimeout) },
 		"when the edge stops":      func(b *bench, _, _ *stream) { b.core.close(&b.fx); b.apply() },
 	} {
@@ -73,6 +73,25 @@ func TestBarrierWithAPositionNeedsNoStep(t *testing.T) {
 				t.Errorf("%d calls, barriers %v", calls, b.core.barriers.waiting)
 			}
 		})
+	}
+}
+
+func TestBarrierDoesNotOvertakeAnEarlierOne(t *testing.T) {
+	bs := newBarriers(&clock{}, newFleet())
+	stream := bs.fleet.connect("a", "a")
+	stream.session = 7
+	bs.add("a", nil, nil)
+	bs.add("a", &meshv1.Position{Session: 7, Number: 1}, nil)
+
+	var fx effects
+	stream.delivered = 1
+	bs.complete("a", &fx)
+	early := len(fx.flushed)
+
+	stream.ackedStep = stream.lastStep
+	bs.complete("a", &fx)
+	if early != 0 || len(fx.flushed) != 2 {
+		t.Errorf("%d barriers ended before the ping returned and %d after it, want 0 and 2", early, len(fx.flushed))
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/channel"
-	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -19,12 +18,12 @@ const (
 	// ViewTimeout is the maximum time that a join waits until the edge and the owner
 	// have the same view.
 	ViewTimeout = 500 * time.Millisecond
-	// SweepInterval is the time between two checks of the timeouts.
-	SweepInterval = 100 * time.Millisecond
+	// TickInterval is the time between two checks of the timeouts.
+	TickInterval = 100 * time.Millisecond
 )
 
 // core makes all decisions of the uplink. Its parts own the state, and the core passes each event to them in the
-// right order. Each part reads the clock and the fleet, and changes only its own fields.
+// right order. Each part reads the clock and the fleet, and changes no other part.
 //
 // The methods that lock mu are the entry points, and may be called concurrently. All others, and all methods of the
 // parts, require that the caller holds mu. None runs a callback, because it could call the core again; see [effects].
@@ -33,16 +32,16 @@ type core struct {
 	closed bool       // set for good when the edge stops
 
 	clock     *clock
-	fleet     *fleet
-	interests *interests
-	publisher *publisher
-	barriers  *barriers
-	gaps      *gapDetector
-	reach     *reach
+	fleet     *fleet       // which router owns a topic, and which stream leads to it
+	interests *interests   // which topics a router receives, and when a join is confirmed
+	publisher *publisher   // where a publish goes, and how long it may wait
+	barriers  *barriers    // when the hub has the earlier deliveries of a router
+	gaps      *gapDetector // whether deliveries may be lost
+	reach     *reach       // whether the edge can serve clients
 }
 
 func newCore(bufferLimit int, timeout *failure.Timeout, now time.Time) *core {
-	c := &core{clock: &clock{timeout: timeout, now: now, swept: now}, fleet: newFleet()}
+	c := &core{clock: &clock{timeout: timeout, now: now, wall: now}, fleet: newFleet()}
 	c.interests = newInterests(c.clock, c.fleet)
 	c.publisher = newPublisher(c.clock, c.fleet, bufferLimit)
 	c.barriers = newBarriers(c.clock, c.fleet)
@@ -54,20 +53,20 @@ func newCore(bufferLimit int, timeout *failure.Timeout, now time.Time) *core {
 // clock is the time of all timeouts. Only a tick advances it.
 type clock struct {
 	timeout *failure.Timeout // nil for the default
-	now     time.Time        // advances by at most [longestPause], so it falls behind swept during a pause
-	swept   time.Time        // of the last tick, on the clock of the process
+	now     time.Time        // advances by at most [longestPause], so it falls behind wall during a pause
+	wall    time.Time        // of the last tick, including pauses
 }
 
-// longestPause is the maximum time between two sweeps that counts towards timeouts.
+// longestPause is the maximum time between two ticks that counts towards timeouts.
 // After a longer time, the process or its machine was stopped, and responses may have
 // arrived that are not read yet.
-const longestPause = 10 * SweepInterval
+const longestPause = 10 * TickInterval
 
 // advance moves the clock, and returns the time since the last tick.
 func (c *clock) advance(now time.Time) time.Duration {
-	elapsed := max(now.Sub(c.swept), 0) // two callers can overtake each other
+	elapsed := max(now.Sub(c.wall), 0) // two callers can overtake each other
 	c.now = c.now.Add(min(elapsed, longestPause))
-	c.swept = now
+	c.wall = now
 	return elapsed
 }
 
@@ -75,6 +74,13 @@ func (c *clock) advance(now time.Time) time.Duration {
 func (c *clock) cutoff() time.Time { return c.now.Add(-c.timeout.Extend(OwnerTimeout)) }
 
 func (c *clock) timedOut(since time.Time) bool { return !since.After(c.cutoff()) }
+
+// locked runs f with mu, for an event that concerns only one part.
+func (c *core) locked(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
 
 // publish sends or buffers b. If it returns an error, done is not called.
 func (c *core) publish(b channel.Broadcast, done func(error)) error {
@@ -132,7 +138,7 @@ func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effect
 	stream.view = next
 
 	if first {
-		c.gaps.beginTenure(stream, fx)
+		c.gaps.attach(stream, fx)
 		if old := c.fleet.streams[stream.id]; old != nil && !stream.bootstrap {
 			old.waiting = nil // the announcement on the new stream takes over these joins
 		}
@@ -168,8 +174,8 @@ func (c *core) detach(stream *routerStream, fx *effects) {
 	defer c.mu.Unlock()
 	defer c.continueAnnouncing(fx)
 
-	if stream.inbox != nil && !stream.bootstrap {
-		stream.inbox.openStreams--
+	if stream.process != nil && !stream.bootstrap {
+		stream.process.openStreams--
 	}
 	if !c.fleet.attached[stream] {
 		return
@@ -179,7 +185,7 @@ func (c *core) detach(stream *routerStream, fx *effects) {
 
 	// The election comes first, so that retries go to the owners that the remaining routers report.
 	c.elect(fx)
-	c.gaps.interruptTenure(stream, fx)
+	c.gaps.detach(stream, fx)
 	fx.lostAll = c.gaps.lostWith(stream)
 	c.publisher.failOrRetry(stream, fx)
 }
@@ -236,30 +242,6 @@ func (c *core) handleDelivered(stream *routerStream, next *meshv1.Position, fx *
 	}
 }
 
-func (c *core) handleAcks(stream *routerStream, acks []*meshv1.PublishAck, fx *effects) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.publisher.handleAcks(stream, acks, fx)
-}
-
-func (c *core) handleAbsent(stream *routerStream, before, absent []ring.Member, fx *effects) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.gaps.handleAbsent(stream, before, absent, fx)
-}
-
-func (c *core) reportMissed(stream *routerStream, fx *effects) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.gaps.reportMissed(stream, fx)
-}
-
-func (c *core) notePortClosed(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.gaps.notePortClosed(id)
-}
-
 func (c *core) members(role cluster.Role) []member {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -269,14 +251,17 @@ func (c *core) members(role cluster.Role) []member {
 // position returns the position of the last delivery from a router on earlier streams.
 func (c *core) position(id string) *meshv1.Position {
 	c.mu.Lock()
-	in := c.gaps.inboxes[id]
+	p := c.gaps.processes[id]
 	c.mu.Unlock()
-	return in.position()
+	if p == nil {
+		return nil
+	}
+	return p.cursor.position()
 }
 
-// sweep handles all timeouts. It is called every [SweepInterval], and also when an attached stream ends, so that a
+// tick handles all timeouts. It is called every [TickInterval], and also when an attached stream ends, so that a
 // pause of this process is known before the edge decides whether messages are lost.
-func (c *core) sweep(now time.Time, fx *effects) {
+func (c *core) tick(now time.Time, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -294,7 +279,7 @@ func (c *core) sweep(now time.Time, fx *effects) {
 	if c.closed {
 		return
 	}
-	c.gaps.watchTenures(fx)
+	c.gaps.tick(fx)
 	c.reach.watchOwners(fx)
 	c.reach.watchReady()
 }

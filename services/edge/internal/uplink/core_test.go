@@ -42,11 +42,11 @@ func TestJoinWaitsForTheSameViewUntilTimeout(t *testing.T) {
 	b.core.interests.subscribe("room:1")
 	s.carryAll()
 	s.ackInterest(42)
-	b.pass(ViewTimeout - 2*SweepInterval)
+	b.pass(ViewTimeout - 2*TickInterval)
 	if len(b.confirmed) != 0 {
 		t.Fatal("confirmed under another view")
 	}
-	b.pass(3 * SweepInterval)
+	b.pass(3 * TickInterval)
 	if err, ok := b.confirmed["room:1"]; !ok || err != nil {
 		t.Fatalf("got %v, %v", err, ok)
 	}
@@ -55,11 +55,11 @@ func TestJoinWaitsForTheSameViewUntilTimeout(t *testing.T) {
 func TestJoinWithoutOwnerFails(t *testing.T) {
 	b := newBench(t)
 	b.core.interests.subscribe("room:1")
-	b.pass(OwnerTimeout - SweepInterval)
+	b.pass(OwnerTimeout - TickInterval)
 	if len(b.confirmed) != 0 {
 		t.Fatal("too early")
 	}
-	b.pass(2 * SweepInterval)
+	b.pass(2 * TickInterval)
 	if err := b.confirmed["room:1"]; !errors.Is(err, channel.ErrUnavailable) {
 		t.Fatalf("got %v", err)
 	}
@@ -91,24 +91,6 @@ func TestOwnerChangeRepeatsAnnouncementAndConfirmation(t *testing.T) {
 	sb.ackInterest(two.GetHash())
 	if len(b.confirmed) != 1 {
 		t.Fatal("not confirmed by the new owner")
-	}
-}
-
-func TestMostReportedViewIsAdopted(t *testing.T) {
-	b := newBench(t)
-	small, large := viewOf("a"), viewOf("a", "b", "c")
-	b.attach("a", small)
-	b.attach("b", large)
-	if b.core.fleet.adopted.hash != large.GetHash() {
-		t.Error("with equal votes, the larger view must be adopted")
-	}
-	c := b.attach("c", small)
-	if b.core.fleet.adopted.hash != small.GetHash() {
-		t.Error("the view of the majority must be adopted")
-	}
-	c.end()
-	if b.core.fleet.adopted.hash != large.GetHash() {
-		t.Error("a disconnected router must not count")
 	}
 }
 
@@ -173,46 +155,16 @@ func TestPublishesTimeOut(t *testing.T) {
 	s := b.attach("a", viewOf("a"))
 	held := b.publish("room:1", "1") // in flight, never acknowledged
 	s.carryAll()
-	b.pass(OwnerTimeout + SweepInterval)
+	b.pass(OwnerTimeout + TickInterval)
 	if !slices.Equal(*held, []error{channel.ErrUnavailable}) {
 		t.Fatalf("in flight: %v", *held)
 	}
 	s.ack(s.carried[0], meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED) // late
 	s.end()
 	held = b.publish("room:1", "2") // no stream
-	b.pass(OwnerTimeout + SweepInterval)
+	b.pass(OwnerTimeout + TickInterval)
 	if !slices.Equal(*held, []error{channel.ErrUnavailable}) || b.core.publisher.buffered != 0 {
 		t.Fatalf("buffered: %v, %d remain", *held, b.core.publisher.buffered)
-	}
-}
-
-func TestTimedOutPublishIsNotSentLater(t *testing.T) {
-	b := newBench(t)
-	s := b.attach("a", viewOf("a"))
-	stuck := b.publish("room:1", "1") // the stream is blocked
-	b.pass(OwnerTimeout + SweepInterval)
-	if !slices.Equal(*stuck, []error{channel.ErrUnavailable}) {
-		t.Fatalf("stuck: %v", *stuck)
-	}
-	b.publish("room:1", "2")
-	s.carryAll()
-	if got := payloads(s.carried); got != "2" {
-		t.Fatalf("sent %q", got)
-	}
-}
-
-func TestFullQueuesRejectPublishes(t *testing.T) {
-	b := newBench(t)
-	big := string(make([]byte, 700<<10))
-	if first, second := b.publish("t", big), b.publish("t", big); len(*first) != 0 || !slices.Equal(*second, []error{channel.ErrOverloaded}) {
-		t.Errorf("held: %v, %v", *first, *second)
-	}
-	b.attach("a", viewOf("a"))
-	if third := b.publish("t", big); !slices.Equal(*third, []error{channel.ErrOverloaded}) {
-		t.Errorf("queued: %v", *third)
-	}
-	if small := b.publish("other", "x"); len(*small) != 0 {
-		t.Errorf("a small publish must still fit: %v", *small)
 	}
 }
 
@@ -255,7 +207,7 @@ func TestEarlierProcessOfARouterContinuesAfterTheLaterEnded(t *testing.T) {
 	}
 	greet(2).end()
 	early := greet(1)
-	early.stream.inbox.begin(&meshv1.Position{Session: 7, Number: 1})
+	early.stream.process.cursor.begin(&meshv1.Position{Session: 7, Number: 1})
 	early.end()
 	if got := b.core.position("a"); got.GetSession() != 7 {
 		t.Errorf("the next stream continues %v", got)

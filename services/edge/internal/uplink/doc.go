@@ -8,24 +8,20 @@
 // # Terms
 //
 //   - An interest tells a router that this edge has subscribers of a topic. A step is one numbered message that adds
-//     or removes interests. An announcement is the series of steps after a new stream or view.
+//     or removes interests, and a ping is an empty one. An announcement is the series of steps after a new stream or view.
 //   - A delivery is a broadcast that a router sends to this edge. The router numbers its deliveries within a session,
 //     which can span several streams.
 //   - A seed is an address from the option routers. A bootstrap stream goes to a seed, only to learn a view. A regular
 //     stream goes to a router from a view, and carries the traffic. Either is attached from its first view to its end.
-//   - An incarnation identifies one process of a router. The edge remembers each process in an inbox. Its tenure is
-//     the time in which it may order messages for this edge, which can outlast its streams.
 //   - A group is a set of routers that know each other through gossip. The edge serves one group, but a wrong seed can
 //     lead to another. A finding reports such a problem to operators.
-//   - A sweep is the periodic check of all timeouts.
 //
 // # Parts
 //
-// The type core makes all decisions: who owns a topic, which interests a router receives,
-// when a join is confirmed, and where a publish goes and how long it may wait. It does no
-// I/O, starts no goroutine and receives the time for its timeouts as an argument. The type
-// link manages one connection: a goroutine for each router connects, runs the stream, and
-// reconnects after an error. The type prober looks for routers that are outside the fleet.
+// The type core makes all decisions, with the parts that core.go lists. It does no I/O, starts no goroutine, and
+// receives the time in periodic ticks. The type link manages one connection: a goroutine for each router connects, runs
+// the stream, and reconnects after an error. The type prober looks for routers that are outside the fleet. reports.go
+// has the edge's reports about routers, and disconnects.go finds out whether the edge has missed a disconnect.
 //
 // # Order
 //

@@ -38,7 +38,7 @@ func decodeView(v *meshv1.View) *view {
 // fleet is what the edge knows about the routers: its streams to them, and the view that it has adopted from their
 // reports. The other parts of the core only read it. The invariants are:
 //   - Every attached stream has a view.
-//   - streams has the latest attached regular stream of each router, and no bootstrap stream.
+//   - Every stream in streams is attached, and is no bootstrap stream. A newer one to the same router replaces it.
 //   - adopted is a view that a router has reported, or empty. Without attached streams, it and known stay as they are.
 type fleet struct {
 	changed chan struct{} // static, with capacity one; signals that the known routers may have changed
@@ -81,7 +81,7 @@ func (f *fleet) isOutdated(stream *routerStream) bool {
 	return other != nil && other.incarnation > stream.incarnation
 }
 
-// elect adopts the view that most attached routers report. It reports whether the view
+// elect updates the known members, and adopts the view that most attached routers report. It reports whether the view
 // has changed.
 func (f *fleet) elect() bool {
 	f.updateMembers()

@@ -1,47 +1,30 @@
 package uplink
 
-import (
-	"fmt"
-	"testing"
-)
+import "testing"
 
-// With 20 routers, the edge receives a view change 20 times. It must announce its
-// topics only once, because the announcement locks the core.
-func TestAViewChangeAnnouncesEachTopicOnce(t *testing.T) {
-	b := newBench(t)
-	var ids []string
-	for i := range 20 {
-		ids = append(ids, fmt.Sprintf("r%02d", i))
+// connect attaches a stream to a router that reports a view with the given owners, and holds an election.
+func (f *fleet) connect(id string, owners ...string) *routerStream {
+	stream := newRouterStream(false, 1<<20, nil)
+	stream.id, stream.incarnation, stream.view = id, 1, decodeView(viewOf(owners...))
+	f.attach(stream)
+	f.elect()
+	return stream
+}
+
+func TestMostReportedViewIsAdopted(t *testing.T) {
+	f := newFleet()
+	small, large := f.connect("a", "a").view, f.connect("b", "a", "b", "c").view
+	if f.adopted.hash != large.hash {
+		t.Error("with equal votes, the larger view must be adopted")
 	}
-	before, after := viewOf(ids...), viewOf(ids[:19]...)
-	var streams []*stream
-	for _, id := range ids {
-		streams = append(streams, b.attach(id, before))
+
+	c := f.connect("c", "a")
+	if f.adopted.hash != small.hash {
+		t.Error("the view of the majority must be adopted")
 	}
-	const topics = 2000
-	for i := range topics {
-		b.core.interests.subscribe(fmt.Sprint("room:", i))
-	}
-	for _, s := range streams {
-		s.carryAll()
-	}
-	announced, joins := 0, 0
-	for _, s := range streams[:19] {
-		s.report(after)
-	}
-	for _, s := range streams[:19] {
-		for _, it := range s.stream.out.Take(nil) {
-			announced += len(it.interest.GetAdd())
-			s.last = it.interest.GetSeq()
-		}
-		s.ackInterest(after.GetHash())
-	}
-	for _, err := range b.confirmed {
-		if err == nil {
-			joins++
-		}
-	}
-	if announced != topics || joins != topics {
-		t.Errorf("%d topics were announced and %d joins confirmed, want %d each", announced, joins, topics)
+
+	f.detach(c)
+	if changed := f.elect(); !changed || f.adopted.hash != large.hash {
+		t.Error("a disconnected router must not count")
 	}
 }

@@ -67,8 +67,8 @@ func (b *bench) apply() {
 
 func (b *bench) pass(d time.Duration) {
 	for end := b.now.Add(d); b.now.Before(end); {
-		b.now = b.now.Add(SweepInterval)
-		b.core.sweep(b.now, &b.fx)
+		b.now = b.now.Add(TickInterval)
+		b.core.tick(b.now, &b.fx)
 		b.apply()
 	}
 }
@@ -161,7 +161,7 @@ func (s *stream) ackInterest(view uint64) {
 }
 
 func (s *stream) ack(p *meshv1.Publish, e meshv1.PublishError) {
-	s.bench.core.handleAcks(s.stream, []*meshv1.PublishAck{{Seq: p.GetSeq(), Error: e}}, &s.bench.fx)
+	s.bench.core.publisher.handleAcks(s.stream, []*meshv1.PublishAck{{Seq: p.GetSeq(), Error: e}}, &s.bench.fx)
 	s.bench.apply()
 }
 

@@ -13,7 +13,7 @@ import (
 // announce.go registers them again after a new stream or view. The invariants are:
 //   - Every topic in pending is also in topics.
 //   - A join leaves pending once: with a result, or because its topic is removed.
-//   - A router can have a topic only if it owns that topic in the adopted view, or in one of earlierViews.
+//   - After its queued steps, a router has only topics that it owns in the adopted view, or in one of earlierViews.
 type interests struct {
 	clock *clock
 	fleet *fleet

@@ -11,23 +11,23 @@ import (
 // beforehand, with pings. Ticks do all of this, so a delivery costs nothing more, and an idle stream has no pings.
 
 const (
-	// echoInterval is the least time between two echoes.
-	echoInterval = 3 * SweepInterval
+	// pingInterval is the least time between two pings.
+	pingInterval = 3 * TickInterval
 	// behindTime is the lag, or the pause of this process, from which the edge is behind.
-	behindTime = 4 * SweepInterval
+	behindTime = 4 * TickInterval
 	// longSilence is the silence by which every stream has timed out with the default of failure_timeout.
 	longSilence = failure.Stream + pump.HeartbeatInterval
 )
 
 // lag tracks whether the edge keeps up with one stream. A stream can be late in two ways: the edge is behind if the
-// router may have a backlog for it, and the router is silent if an expected message has not arrived. At most one echo
+// router may have a backlog for it, and the router is silent if an expected message has not arrived. At most one ping
 // is awaited at a time.
 type lag struct {
-	// behind is true from a pause or a late echo, until a later echo returns in time.
+	// behind is true from a pause or a late ping, until a later ping returns in time.
 	behind bool
 
-	echoStep uint64    // seq of the step that is on its way; 0 for none
-	echoSent time.Time // when the last echo was queued
+	pingStep uint64    // seq of the step that is on its way; 0 for none
+	pingSent time.Time // when the last ping was queued
 	covered  uint64    // number of the last delivery that had arrived by then
 
 	progress  uint64    // changes with each delivery, heartbeat and acknowledged step
@@ -35,7 +35,7 @@ type lag struct {
 	lastLate  time.Time // when the stream was last behind or silent
 }
 
-// measureLag checks whether the echo of a stream has returned in time, and sends the next one when it is due.
+// measureLag checks whether the ping of a stream has returned in time, and sends the next one when it is due.
 func (s *routerStream) measureLag(now time.Time, adopted view) {
 	l := &s.lag
 	progress := s.delivered + s.heartbeats.Load() + s.ackedStep
@@ -45,14 +45,14 @@ func (s *routerStream) measureLag(now time.Time, adopted view) {
 		l.lastHeard = now
 	}
 
-	waited := now.Sub(l.echoSent)
+	waited := now.Sub(l.pingSent)
 	switch {
-	case l.echoStep == 0:
-	case s.ackedStep >= l.echoStep:
-		l.echoStep = 0
+	case l.pingStep == 0:
+	case s.ackedStep >= l.pingStep:
+		l.pingStep = 0
 		l.behind = waited > behindTime
 	case arriving && waited >= behindTime:
-		// Other messages arrive ahead of the echo, so the router has a backlog. A frozen router would send nothing.
+		// Other messages arrive ahead of the ping, so the router has a backlog. A frozen router would send nothing.
 		l.behind = true
 	}
 
@@ -61,9 +61,9 @@ func (s *routerStream) measureLag(now time.Time, adopted view) {
 	}
 
 	unproven := l.behind || s.delivered != l.covered
-	if l.echoStep == 0 && unproven && waited >= echoInterval {
-		l.echoStep = s.ping(adopted)
-		l.echoSent = now
+	if l.pingStep == 0 && unproven && waited >= pingInterval {
+		l.pingStep = s.ping(adopted)
+		l.pingSent = now
 		l.covered = s.delivered
 	}
 }
@@ -71,10 +71,10 @@ func (s *routerStream) measureLag(now time.Time, adopted view) {
 // late reports whether the stream may be out of date, whichever side is the cause.
 func (l *lag) late(now time.Time) bool { return l.behind || l.silent(now) }
 
-// silent reports whether the router owes a heartbeat or an echo. It is frozen then, or out of reach.
+// silent reports whether the router owes a heartbeat or a ping. It is frozen then, or out of reach.
 func (l *lag) silent(now time.Time) bool {
-	owesEcho := l.echoStep != 0 && now.Sub(l.echoSent) >= pump.HeartbeatInterval
-	return owesEcho || now.Sub(l.lastHeard) >= pump.HeartbeatInterval+behindTime
+	owesPing := l.pingStep != 0 && now.Sub(l.pingSent) >= pump.HeartbeatInterval
+	return owesPing || now.Sub(l.lastHeard) >= pump.HeartbeatInterval+behindTime
 }
 
 // mayHaveStalled reports whether a stalled connection may have held back deliveries before the stream ended. The edge
@@ -107,12 +107,12 @@ func (d *gapDetector) mayHaveStalled(stream *routerStream) bool {
 func (d *gapDetector) notePause() {
 	for _, stream := range d.fleet.streams {
 		stream.lag.behind = true
-		stream.lag.echoStep = 0 // the router may have returned it before the backlog
+		stream.lag.pingStep = 0 // the router may have returned it before the backlog
 	}
 
-	for id, in := range d.inboxes {
+	for id, p := range d.processes {
 		if d.fleet.streams[id] == nil && d.fleet.adopted.ring.Has(id) {
-			in.raise(remainderBacklog)
+			p.raise(undeliveredBacklog)
 		}
 	}
 }

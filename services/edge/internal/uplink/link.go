@@ -155,7 +155,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 			return &meshv1.AttachRequest{
 				Heartbeat: true, Received: stream.received.Load(), Overrides: newOverrides(),
 				Rivals: rivals(), Absent: newAbsent(),
-				Tallies: l.uplink.lapses.tallies.Changes(&talliesSent, time.Now()),
+				Tallies: l.uplink.disconnects.tallies.Changes(&talliesSent, time.Now()),
 			}
 		},
 		Handle: func(m *meshv1.AttachResponse) error {
@@ -184,8 +184,8 @@ type receiver struct {
 	watch            *proc.Loop       // each delivery and each confirmed topic is a step
 	next             *meshv1.Position // of the next delivery; nil until the router has sent a position
 	unconfirmedBytes int              // of the deliveries since deliver last queued a confirmation
-	rounds           uint64           // the router's count of them in its last report
-	question         question         // that waits for its acknowledgement
+	refetches        uint64           // the router's count of them in its last report
+	ping             silencePing      // that waits for its acknowledgement
 	fx               effects          // reused for each message, to save allocations
 }
 
@@ -205,7 +205,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	if o := m.GetOverrides(); o != nil && u.deps.Overrides != nil {
 		u.deps.Overrides.Learn(o, time.Now())
 	}
-	r.checkLapse(m)
+	r.checkDisconnects(m)
 	if v := m.GetView(); v != nil {
 		if r.stream.view == nil {
 			r.accepted(r.stream.id)
@@ -215,9 +215,9 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		}
 	}
 
-	r.keepInTouch(m)
-	if rounds := m.GetRounds(); rounds != nil {
-		r.noteRounds(rounds)
+	r.trackSilence(m)
+	if report := m.GetRounds(); report != nil {
+		r.handleAbsences(report)
 	}
 
 	if n := m.GetNext(); n != nil {
@@ -234,7 +234,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	// Acknowledgements and the fence come after the deliveries, because they imply that the hub has those. A fence is a
 	// number that the edge returns to show that it has processed all earlier messages of the router.
 	if acks := m.GetAcks(); len(acks) > 0 {
-		c.handleAcks(r.stream, acks, &r.fx)
+		c.locked(func() { c.publisher.handleAcks(r.stream, acks, &r.fx) })
 	}
 	if ack := m.GetInterestAck(); ack != nil {
 		c.handleInterestAck(r.stream, ack, &r.fx)
@@ -245,7 +245,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 
 	for _, call := range m.GetCalls() {
 		if t := call.GetTally(); t != nil {
-			u.lapses.arrived(t)
+			u.disconnects.arrived(t)
 		}
 		r.stream.calls.begin(ctx, call)
 	}
@@ -254,20 +254,21 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	return nil
 }
 
-// noteRounds handles a router's report about absent routers.
-func (r *receiver) noteRounds(rounds *meshv1.Rounds) {
+// handleAbsences handles a router's report about absent routers, and about the refetches that they have caused.
+func (r *receiver) handleAbsences(report *meshv1.Rounds) {
 	// Only a router that has accepted a regular stream has adopted the absences in its first message.
 	if r.stream.bootstrap || r.stream.view == nil {
 		return
 	}
 
 	u, now := r.link.uplink, time.Now()
-	before := u.absences.reported(r.stream.router(), rounds.GetAbsent(), now)
-	u.core.handleAbsent(r.stream, processesOf(before), processesOf(rounds.GetAbsent()), &r.fx)
+	before := processesOf(u.absences.reported(r.stream.router(), report.GetAbsent(), now))
+	absent := processesOf(report.GetAbsent())
+	u.core.locked(func() { u.core.gaps.handleAbsent(r.stream, before, absent, &r.fx) })
 
-	if rounds.GetCount() != r.rounds {
-		r.rounds = rounds.GetCount()
-		u.rounds.reported(now.Add(-rounds.GetAge().AsDuration()), now)
+	if report.GetCount() != r.refetches {
+		r.refetches = report.GetCount()
+		u.refetches.reported(now.Add(-report.GetAge().AsDuration()), now)
 	}
 }
 
@@ -286,17 +287,17 @@ func (r *receiver) end(err error) {
 
 	endedBySilence := r.stream.timedOut || r.stream.dismissed
 	if r.stream.view != nil && !endedBySilence {
-		u.lapses.closed(r.stream.router(), time.Now())
+		u.disconnects.closed(r.stream.router(), time.Now())
 	}
 
-	// After a pause of the process, this goroutine may be the first to run. The sweep notices the pause before detach
+	// After a pause of the process, this goroutine may be the first to run. The tick notices the pause before detach
 	// decides whether messages may be lost.
 	if r.stream.view != nil {
-		u.core.sweep(time.Now(), &r.fx)
+		u.core.tick(time.Now(), &r.fx)
 	}
 	u.core.detach(r.stream, &r.fx)
 	if closedByPeer(err) {
-		u.core.notePortClosed(r.link.id)
+		u.core.locked(func() { u.core.gaps.notePortClosed(r.link.id) })
 	}
 	u.apply(&r.fx, r.link.local, nil)
 }
@@ -312,9 +313,10 @@ func closedByPeer(err error) bool {
 // the previous stream.
 func (r *receiver) begin(next *meshv1.Position) {
 	if r.next == nil {
-		missing := r.stream.inbox.begin(next)
+		missing := r.stream.process.cursor.begin(next)
 		if missing {
-			r.link.uplink.core.reportMissed(r.stream, &r.fx)
+			c := r.link.uplink.core
+			c.locked(func() { c.gaps.reportMissed(r.stream, &r.fx) })
 		}
 	}
 	r.next = next
@@ -330,7 +332,7 @@ func (r *receiver) deliver(deliveries []*meshv1.Broadcast) {
 			waited = r.link.local.AwaitRoom(b.GetTopic())
 		}
 	}
-	r.stream.inbox.take(r.next, deliveries, handle)
+	r.stream.process.cursor.take(r.next, deliveries, handle)
 	r.stream.received.Store(r.next.GetNumber() - 1)
 
 	// The router measures the speed of this edge by its confirmations, so they cannot all wait for a heartbeat.

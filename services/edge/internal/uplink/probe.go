@@ -105,7 +105,7 @@ func (p *prober) reconcile(ctx context.Context) {
 		}
 	}
 	p.foreign = foreign
-	u.core.setOutside(outside)
+	u.core.locked(func() { u.core.fleet.setOutside(outside) })
 
 	stranded := p.stranding.update(time.Now(), u.cfg.ID, serves, p.destinations(seeds, own))
 	p.stranding.log(ctx, u.deps.Log, time.Now(), stranded)
@@ -150,13 +150,6 @@ func (c *core) served() (routers []*meshv1.Member, own, others []string) {
 		}
 	}
 	return routers, own, others
-}
-
-// setOutside passes the routers of other groups to the fleet.
-func (c *core) setOutside(routers map[ring.Member]bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.fleet.setOutside(routers)
 }
 
 // targets returns the given addresses and all that their probes have led to, directly or indirectly. It omits the

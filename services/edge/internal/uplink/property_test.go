@@ -105,7 +105,7 @@ func (w *world) carried(n int, s *stream, m *meshv1.Publish) {
 func (w *world) check() {
 	w.checkSent()
 	for n, trip := range w.out {
-		if trip.answers == 0 && w.now.Sub(trip.began) > OwnerTimeout+SweepInterval {
+		if trip.answers == 0 && w.now.Sub(trip.began) > OwnerTimeout+TickInterval {
 			w.rt.Fatalf("publish %d waits since %s", n, w.now.Sub(trip.began))
 		}
 	}
@@ -121,7 +121,7 @@ func (w *world) check() {
 	}
 	clear(w.confirmed)
 	for topic, since := range w.asked {
-		if w.now.Sub(since) > OwnerTimeout+SweepInterval {
+		if w.now.Sub(since) > OwnerTimeout+TickInterval {
 			w.rt.Fatalf("a join of %s waits since %s", topic, w.now.Sub(since))
 		}
 	}
@@ -218,7 +218,7 @@ func TestNoPublishIsLostTwiceOrLate(t *testing.T) {
 				}
 			},
 			"pass": func(rt *rapid.T) {
-				w.pass(time.Duration(rapid.IntRange(1, 20).Draw(rt, "sweeps")) * SweepInterval)
+				w.pass(time.Duration(rapid.IntRange(1, 20).Draw(rt, "ticks")) * TickInterval)
 			},
 		})
 		w.settle()

@@ -6,7 +6,7 @@ import (
 )
 
 // reach tracks which owners the edge can reach, and whether that is enough to serve clients. An owner is down from
-// the first sweep that finds it without a stream, and unreachable after [OwnerTimeout]. The first sweep that finds it
+// the first tick that finds it without a stream, and unreachable after [OwnerTimeout]. The first tick that finds it
 // with a stream, or no longer in the view, ends its outage.
 type reach struct {
 	clock *clock
@@ -72,7 +72,7 @@ func (r *reach) watchOwners(fx *effects) {
 	slices.Sort(unreachable)
 	if !slices.Equal(unreachable, r.unreachable) {
 		r.unreachable = unreachable
-		r.changed = r.clock.swept
+		r.changed = r.clock.wall
 	}
 
 	if len(lost) > 0 {

@@ -27,11 +27,11 @@ func TestReadyOnceAnnouncedAtEveryOwner(t *testing.T) {
 		t.Fatal("not ready")
 	}
 	sb.end()
-	b.pass(OwnerTimeout - SweepInterval)
+	b.pass(OwnerTimeout - TickInterval)
 	if !b.core.reach.ready || b.failed != nil || len(b.core.reach.unreachable) > 0 {
 		t.Fatal("a short outage must not matter")
 	}
-	b.pass(3 * SweepInterval)
+	b.pass(3 * TickInterval)
 	if !b.core.reach.ready {
 		t.Error("one unreachable router made the edge unready")
 	}
@@ -42,7 +42,7 @@ func TestReadyOnceAnnouncedAtEveryOwner(t *testing.T) {
 		t.Error("exactly the topics of b must fail")
 	}
 	sa.end()
-	b.pass(OwnerTimeout + 2*SweepInterval)
+	b.pass(OwnerTimeout + 2*TickInterval)
 	if b.core.reach.ready {
 		t.Error("ready without an owner")
 	}
@@ -52,7 +52,7 @@ func TestReadyOnceAnnouncedAtEveryOwner(t *testing.T) {
 	if !b.core.reach.ready {
 		t.Error("not ready although b is reachable again")
 	}
-	b.pass(SweepInterval)
+	b.pass(TickInterval)
 	if got := b.core.reach.unreachable; !slices.Equal(got, []string{"a"}) {
 		t.Errorf("unreachable routers: %q", got)
 	}
@@ -68,9 +68,27 @@ func TestAnEdgeStartsWhileOneRouterIsUnreachable(t *testing.T) {
 	if b.core.reach.ready {
 		t.Error("ready before the timeout of b")
 	}
-	b.pass(2 * SweepInterval)
+	b.pass(2 * TickInterval)
 	if !b.core.reach.ready {
 		t.Error("one unreachable router keeps a new edge from becoming ready")
+	}
+}
+
+func TestTopicsFailAgainWhileTheirOwnerIsUnreachable(t *testing.T) {
+	r := &reach{clock: &clock{}, fleet: newFleet()}
+	r.fleet.connect("a", "a", "b")
+
+	var failed []time.Duration
+	for waited := time.Duration(0); waited < 3*OwnerTimeout; waited += TickInterval {
+		var fx effects
+		r.watchOwners(&fx)
+		if fx.lost != nil {
+			failed = append(failed, waited)
+		}
+		r.clock.advance(r.clock.wall.Add(TickInterval))
+	}
+	if want := []time.Duration{OwnerTimeout, 2 * OwnerTimeout}; !slices.Equal(failed, want) {
+		t.Errorf("the topics failed after %v, want %v", failed, want)
 	}
 }
 
@@ -79,7 +97,7 @@ func TestAllTopicsFailWithoutRouters(t *testing.T) {
 	s := b.attach("a", viewOf("a"))
 	s.carryAll()
 	s.report(viewOf())
-	b.pass(OwnerTimeout + 3*SweepInterval)
+	b.pass(OwnerTimeout + 3*TickInterval)
 	if b.core.reach.ready || b.failed == nil || !b.failed("anything") {
 		t.Error("without an owner, all topics must fail")
 	}
@@ -94,9 +112,9 @@ func TestTimeoutsExcludeStoppedTime(t *testing.T) {
 	topic := owned("a", "a", "b")
 	b.core.interests.subscribe(topic)
 	published := b.publish(topic, "1")
-	b.pass(SweepInterval) // detects that b
+	b.pass(TickInterval) // detects that b
 	b.now = b.now.Add(time.Minute)
-	b.core.sweep(b.now, &b.fx)
+	b.core.tick(b.now, &b.fx)
 	b.apply()
 	if len(b.confirmed) > 0 || len(*published) > 0 || b.failed != nil {
 		t.Errorf("timeout after a pause: joins %v, publishes %v, topics failed: %t", b.confirmed, *published, b.failed != nil)

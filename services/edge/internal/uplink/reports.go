@@ -132,13 +132,13 @@ func (d *gapDetector) lostWith(ended *routerStream) *lostRouters {
 
 	var owners []member
 	for _, m := range ended.view.members {
-		stream, in := d.fleet.streams[m.ID], d.inboxes[m.ID]
+		stream, p := d.fleet.streams[m.ID], d.processes[m.ID]
 		if stream != nil && stream.incarnation == m.Incarnation {
 			return nil
 		}
 
 		// Routers that stop together can exit before gossip has told them of each other.
-		left := in != nil && in.incarnation == m.Incarnation && in.left
+		left := p != nil && p.incarnation == m.Incarnation && p.left
 		if m.Role == cluster.RoleRouter && m.State == cluster.StateReady && !left {
 			owners = append(owners, m)
 		}

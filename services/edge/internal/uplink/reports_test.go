@@ -28,23 +28,23 @@ func TestAbsencesOutliveTheirReporterUntilAnotherRouterHasThem(t *testing.T) {
 	}
 }
 
-func TestReportsOfOneRoundCauseOneNotice(t *testing.T) {
+func TestReportsOfOneRefetchCauseOneNotice(t *testing.T) {
 	began := time.Unix(1e9, 0)
 	at := func(second int) time.Time { return began.Add(time.Duration(second) * time.Second) }
-	r := rounds{told: began}
+	r := refetchTimer{told: began}
 
 	var notices []int
-	roundOfReport := map[int]int{1: -5, 10: 10, 11: 11, 15: 10, 20: 13}
+	refetchOfReport := map[int]int{1: -5, 10: 10, 11: 11, 15: 10, 20: 13}
 	for second := range 30 {
-		if round, reported := roundOfReport[second]; reported {
-			r.reported(at(round), at(second))
+		if refetch, reported := refetchOfReport[second]; reported {
+			r.reported(at(refetch), at(second))
 		}
 		if r.take(at(second)) {
 			notices = append(notices, second)
 		}
 	}
 	if !slices.Equal(notices, []int{12, 22}) {
-		t.Errorf("the notices are at the seconds %v, want one after each round since the start", notices)
+		t.Errorf("the notices are at the seconds %v, want one after each refetch since the start", notices)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestRoutersCountAsLostOnlyWithTheLastStreamOfTheirView(t *testing.T) {
 			r2.end()
 		}, []string{"r2"}},
 		"a stray router": {func(b *bench, _, _ *stream) {
-			b.core.setOutside(map[ring.Member]bool{{ID: "x", Incarnation: 1}: true})
+			b.core.fleet.setOutside(map[ring.Member]bool{{ID: "x", Incarnation: 1}: true})
 			b.attach("x", viewOf("x")).end()
 		}, nil},
 	} {

@@ -8,7 +8,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 )
 
-func TestOwnRoundAfterAnAbsence(t *testing.T) {
+func TestOwnRefetchAfterAnAbsence(t *testing.T) {
 	for events, want := range map[string]bool{
 		"join absent meet":              true,
 		"join absent back":              true,
@@ -33,14 +33,14 @@ func TestOwnRoundAfterAnAbsence(t *testing.T) {
 
 			steps := map[string]func(){
 				"join":            func() { b.core.interests.subscribe("topic"); survivor.deliverFor(time.Second, true) },
-				"absent":          func() { b.core.handleAbsent(survivor.stream, absent, absent, &b.fx) },
-				"back":            func() { b.core.handleAbsent(survivor.stream, absent, nil, &b.fx) },
-				"back-at-joining": func() { b.core.handleAbsent(b.attach("c", viewOf("a")).stream, absent, nil, &b.fx) },
+				"absent":          func() { b.core.gaps.handleAbsent(survivor.stream, absent, absent, &b.fx) },
+				"back":            func() { b.core.gaps.handleAbsent(survivor.stream, absent, nil, &b.fx) },
+				"back-at-joining": func() { b.core.gaps.handleAbsent(b.attach("c", viewOf("a")).stream, absent, nil, &b.fx) },
 				"meet":            func() { s = b.attach("b", viewOf("a")) },
 				"meet-successor":  func() { b.greet("b", 2).report(viewOf("a")) },
 				"end":             func() { s.end() },
 				"wait":            func() { b.pass(continueTime) },
-				"gap":             func() { b.core.reportMissed(s.stream, &b.fx) },
+				"gap":             func() { b.core.gaps.reportMissed(s.stream, &b.fx) },
 			}
 			for event := range strings.FieldsSeq(events) {
 				steps[event]()
@@ -48,7 +48,7 @@ func TestOwnRoundAfterAnAbsence(t *testing.T) {
 			}
 
 			if b.doubted != want {
-				t.Errorf("the edge runs a round: %t, want %t", b.doubted, want)
+				t.Errorf("the clients refetch: %t, want %t", b.doubted, want)
 			}
 		})
 	}

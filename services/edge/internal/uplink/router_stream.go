@@ -16,7 +16,7 @@ import (
 // routerStream is the edge's state for one stream to a router. It is never reused, and passes through these stages,
 // although it can end at any of them:
 //   - Opened: the router is still unknown.
-//   - Greeted: the router's hello has set id, incarnation and inbox.
+//   - Greeted: the router's hello has set id, incarnation and process.
 //   - Attached: the router has reported a view. Unless it is a bootstrap stream, it now takes the interests and
 //     publishes for this router, until a newer stream replaces it.
 //   - Detached: the stream has ended, and the publishes in its window have failed or returned to their flows.
@@ -45,8 +45,8 @@ type routerStream struct {
 	id          string // of the router, "" before its hello
 	incarnation uint64
 	site        string
-	inbox       *inbox // of the router, set by its hello
-	view        *view  // last view that the router reported; nil before the first
+	process     *process // of the router, set by its hello
+	view        *view    // last view that the router reported; nil before the first
 
 	lastStep  uint64 // seq of the last interest step
 	ackedStep uint64 // last step that the router acknowledged
@@ -152,8 +152,7 @@ func (s *routerStream) sendStep(interest *meshv1.Interest) uint64 {
 	return s.lastStep
 }
 
-// ping queues an empty interest step and returns its seq. Routers acknowledge it behind the deliveries that they have
-// queued.
+// ping queues an empty interest step and returns its seq. The router acknowledges it behind its queued deliveries.
 func (s *routerStream) ping(adopted view) uint64 {
 	return s.sendStep(&meshv1.Interest{View: adopted.hash})
 }
@@ -188,7 +187,7 @@ func newPublish(b channel.Broadcast, done func(error), now time.Time) *publish {
 	p.broadcast.Payload = b.Payload
 	p.broadcast.Trace = b.Trace
 	p.broadcast.LatestKey = b.Latest
-	p.broadcast.PublishedUs = microseconds(time.Now()) // now can be older by one sweep interval
+	p.broadcast.PublishedUs = microseconds(time.Now()) // now can be older by one tick interval
 	p.broadcast.Encoding = meshv1.Encoding_ENCODING_JSON
 	if b.Binary {
 		p.broadcast.Encoding = meshv1.Encoding_ENCODING_BINARY
@@ -250,8 +249,6 @@ func Decode(b *meshv1.Broadcast) channel.Broadcast {
 // window holds the publishes in flight on one stream, so that an acknowledgement finds its publish by seq. entries[i]
 // has the seq base+i+1, and the first seq is 1. Publishes can complete in any order, so a completed one leaves an
 // empty entry until compact removes it. All entries before head are empty.
-//
-// The window is guarded by the core's mu.
 type window struct {
 	base    uint64 // seq of entries[0], minus 1
 	entries []windowEntry

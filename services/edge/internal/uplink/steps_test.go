@@ -60,7 +60,7 @@ func TestLongBatchDoesNotFailTheHealthCheck(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			u, _ := traced(t, 0)
 			h := &busyHub{}
-			u.deps.Suspend = func(Lapse) {
+			u.deps.Suspend = func(Missed) {
 				for range size {
 					h.work()
 				}
@@ -83,7 +83,7 @@ func TestLongBatchDoesNotFailTheHealthCheck(t *testing.T) {
 	}
 }
 
-func TestSweepDoesNotWaitForAVisitOfAllTopics(t *testing.T) {
+func TestTickDoesNotWaitForAVisitOfAllTopics(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		u, _ := traced(t, 0)
 		began := time.Now()
@@ -115,25 +115,6 @@ func TestReceiverAnnouncesOnlyTheFirstTopics(t *testing.T) {
 		if inline > 3*stepTopics || s.added != size {
 			t.Errorf("the receiver has announced %d of %d topics, want at most %d of %d",
 				inline, s.added, 3*stepTopics, size)
-		}
-	}
-}
-
-func TestAcknowledgementVisitsOnlyItsJoins(t *testing.T) {
-	for _, size := range []int{1_000, 10_000} {
-		b := newBench(t)
-		v := viewOf("a")
-		s := b.attach("a", v)
-		first := s.stream.lastStep + 1
-		for i := range size {
-			b.core.interests.subscribe(fmt.Sprint("room:", i))
-		}
-		last := &s.stream.waiting[size-1]
-
-		b.core.handleInterestAck(s.stream, &meshv1.InterestAck{Seq: first, View: v.GetHash()}, &b.fx)
-		b.apply()
-		if moved := last != &s.stream.waiting[size-2]; moved || len(b.confirmed) != 1 {
-			t.Errorf("%d of %d joins are confirmed, want 1; the others were moved: %t", len(b.confirmed), size, moved)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func BenchmarkPublish(b *testing.B) {
 			seq++
 		}
 		items = s.stream.out.Take(items)
-		w.core.handleAcks(s.stream, acks, &w.fx)
+		w.core.publisher.handleAcks(s.stream, acks, &w.fx)
 		w.fx = effects{}
 	}
 }

@@ -21,74 +21,79 @@ const (
 	// backlogTime is how long an edge that was behind waits for the next stream if nothing shows that the router has
 	// exited, because the router may be slow too. Together with the spread of the rejoins, it stays below 15 s.
 	backlogTime = 9 * time.Second
+	// retentionTime is how long the edge remembers a process without a stream. Routers keep deliveries for less time.
+	retentionTime = time.Minute
 )
 
 // gapDetector remembers each router process from one stream to the next, and reports a gap when that process may have
 // ordered messages that will not arrive. lag.go and returns.go have further evidence for it. The invariants are:
-//   - A process is forgotten only after [gapDetector.endTenure], which reports its gap if it has one.
-//   - The end of a stream causes at most one gap.
+//   - Each stream has a process from its hello on, and a process with a regular attached stream does not expire.
+//   - Giving up on a process reports at most one gap until its next stream.
 //   - An edge without confirmed topics has no gaps.
 type gapDetector struct {
 	clock              *clock
 	fleet              *fleet
 	hasConfirmedTopics func() bool
 
-	inboxes  map[string]*inbox         // by router id
-	replaced map[string]*inbox         // the earlier processes of routers that have restarted, until the next tick
-	absent   map[ring.Member]time.Time // when routers have last reported these as absent
+	processes map[string]*process       // by router id
+	replaced  map[string]*process       // the earlier processes of routers that have restarted, until the next tick
+	absent    map[ring.Member]time.Time // when routers have last reported these as absent
 }
 
 func newGapDetector(clock *clock, fleet *fleet, hasConfirmedTopics func() bool) *gapDetector {
 	return &gapDetector{
 		clock: clock, fleet: fleet, hasConfirmedTopics: hasConfirmedTopics,
-		inboxes: map[string]*inbox{}, replaced: map[string]*inbox{}, absent: map[ring.Member]time.Time{},
+		processes: map[string]*process{}, replaced: map[string]*process{}, absent: map[ring.Member]time.Time{},
 	}
 }
 
-// remainder is what a router may still have for this edge after their stream has ended. The order of the values
-// matters: until the next stream begins, new evidence can only raise the remainder.
-type remainder int
+// undelivered is what a router may still have for this edge after their stream has ended. The order of the values
+// matters: until the next stream begins, new evidence can only raise it.
+type undelivered int
 
 const (
-	// remainderNone means that the edge was keeping up. A crash has lost only the messages of its last moment.
-	remainderNone remainder = iota
-	// remainderUnknown means that the router fell silent, or kept running. It delivers its messages if it returns, so
+	// undeliveredNone means that the edge was keeping up. A crash has lost only the messages of its last moment.
+	undeliveredNone undelivered = iota
+	// undeliveredUnknown means that the router fell silent, or kept running. It delivers its messages if it returns, so
 	// the edge waits for as long as that is possible.
-	remainderUnknown
-	// remainderBacklog means that the edge was behind. It waits [backlogTime] for the next stream, or less if the
+	undeliveredUnknown
+	// undeliveredBacklog means that the edge was behind. It waits [backlogTime] for the next stream, or less if the
 	// router has exited.
-	remainderBacklog
-	// remainderSettled means that the clients have been notified, or that the edge has received the view in which the
+	undeliveredBacklog
+	// undeliveredSettled means that the clients have been notified, or that the edge has received the view in which the
 	// router leaves. That view follows the router's last message, so nothing is missing.
-	remainderSettled
+	undeliveredSettled
 )
 
-// tenure follows the time in which a router process may order messages for this edge. It has three states:
-//   - Running: a stream has reported its first view, which resets the remainder ([core.beginTenure]).
-//   - Interrupted: the last regular stream has ended, and the edge waits for another ([core.interruptTenure]).
-//   - Ended: the edge has stopped waiting, and has interrupted the topics that may lack messages ([core.endTenure]).
-//
-// A new stream makes it run again. It is part of the router's inbox, and is guarded by the core's mu.
-type tenure struct {
-	seen        bool // the process has reported a view on some stream
-	served      bool // it has done so on a regular stream, so it keeps the deliveries for this edge
-	openStreams int  // regular streams between their hello and their end, which may be repeating a backlog
+// process is what the edge remembers about one incarnation of a router. All streams to it share this value, and a
+// router that restarts gets a new one. It has three states, and a new stream returns it to the first:
+//   - Attached: a stream has reported its first view, which resets undelivered ([gapDetector.attach]).
+//   - Detached: the last regular stream has ended, and the edge waits for another ([gapDetector.detach]).
+//   - Given up: the edge has interrupted the topics that may lack messages ([gapDetector.giveUp]).
+type process struct {
+	incarnation uint64
+	cursor      deliveryCursor // has its own lock
+
+	used        time.Time // when a stream to it last began or ended
+	seen        bool      // the process has reported a view on some stream
+	served      bool      // it has done so on a regular stream, so it keeps the deliveries for this edge
+	openStreams int       // regular streams between their hello and their end, which may be repeating a backlog
 
 	// These fields describe the time since the last stream ended.
-	ended     time.Time
-	wallEnded time.Time     // the same on the clock of the process, which counts its pauses
-	waited    time.Duration // since then, without the pauses of this process
-	ring      ring.Ring     // the owners in the router's last view on that stream
-	remainder remainder
-	exiting   bool // other routers have listed it as leaving, or its port is closed
-	left      bool // the router itself has said that it leaves
+	ended       time.Time
+	wallEnded   time.Time     // the same on the edge's wall clock, which counts its pauses
+	waited      time.Duration // since then, without the pauses of the edge
+	ring        ring.Ring     // the owners in the router's last view on that stream
+	undelivered undelivered
+	exiting     bool // other routers have listed it as leaving, or its port is closed
+	left        bool // the router itself has said that it leaves
 
-	// returned is when other routers stopped reporting it as absent, and wallReturned is the same on the clock of the
-	// process. They are zero unless the edge has waited for a stream since; see [core.awaitReturned].
+	// returned is when other routers stopped reporting it as absent, and wallReturned is the same on the wall clock.
+	// They are zero unless the edge has waited for a stream since; see [gapDetector.awaitReturned].
 	returned, wallReturned time.Time
 }
 
-func (t *tenure) raise(r remainder) { t.remainder = max(t.remainder, r) }
+func (p *process) raise(u undelivered) { p.undelivered = max(p.undelivered, u) }
 
 // stateOf returns the state of a router process among members, or "" if they lack it.
 func stateOf(members []member, id string, incarnation uint64) cluster.State {
@@ -122,50 +127,50 @@ func including(view ring.Ring, id string) ring.Ring {
 	return ring.New(append(slices.Clone(view.Members()), ring.Member{ID: id})...)
 }
 
-// greet gives a stream the inbox of the process that has sent its hello. A rejected stream counts as open too, because
+// greet gives a stream the process that has sent its hello. A rejected stream counts as open too, because
 // [core.detach] subtracts it in any case.
 func (d *gapDetector) greet(stream *routerStream, accepted bool) {
-	previous := d.inboxes[stream.id]
-	stream.inbox = previous
+	previous := d.processes[stream.id]
+	stream.process = previous
 	if previous == nil || previous.incarnation != stream.incarnation {
-		stream.inbox = &inbox{incarnation: stream.incarnation}
+		stream.process = &process{incarnation: stream.incarnation}
 	}
-	stream.inbox.used = d.clock.now
+	stream.process.used = d.clock.now
 	if !stream.bootstrap {
-		stream.inbox.openStreams++
+		stream.process.openStreams++
 	}
 
-	if accepted && stream.inbox != previous {
-		d.replace(stream.id, stream.inbox)
+	if accepted && stream.process != previous {
+		d.replace(stream.id, stream.process)
 	}
 }
 
 // replace records another process of a router. The next tick decides whether the previous one has lost messages.
-func (d *gapDetector) replace(id string, next *inbox) {
-	if previous := d.inboxes[id]; previous != nil {
+func (d *gapDetector) replace(id string, next *process) {
+	if previous := d.processes[id]; previous != nil {
 		d.replaced[id] = previous
 	}
-	d.inboxes[id] = next
+	d.processes[id] = next
 }
 
-// beginTenure handles the first view of a stream. A router that already owns topics at the first contact may have
+// attach handles the first view of a stream. A router that already owns topics at the first contact may have
 // ordered messages without this edge, so these topics have a gap. A router that joins as planned owns nothing yet.
-func (d *gapDetector) beginTenure(stream *routerStream, fx *effects) {
-	if !stream.inbox.seen {
+func (d *gapDetector) attach(stream *routerStream, fx *effects) {
+	if !stream.process.seen {
 		d.interruptOwned(stream.id, gap{why: " was ready before this edge connected"}, fx, stream.view.ring)
 	}
-	if !stream.inbox.served && !stream.bootstrap {
-		stream.inbox.served = true
+	if !stream.process.served && !stream.bootstrap {
+		stream.process.served = true
 		d.doubtIfReturned(stream, fx)
 	}
 	if !stream.bootstrap {
-		stream.inbox.returned = time.Time{}
+		stream.process.returned = time.Time{}
 	}
 
-	stream.lag = lag{lastHeard: d.clock.now, behind: stream.inbox.remainder == remainderBacklog}
-	stream.inbox.seen = true
-	stream.inbox.remainder = remainderNone
-	stream.inbox.exiting = false
+	stream.lag = lag{lastHeard: d.clock.now, behind: stream.process.undelivered == undeliveredBacklog}
+	stream.process.seen = true
+	stream.process.undelivered = undeliveredNone
+	stream.process.exiting = false
 }
 
 // reportMissed interrupts the topics that the stream's router owns, because some of their messages may be
@@ -173,8 +178,8 @@ func (d *gapDetector) beginTenure(stream *routerStream, fx *effects) {
 // computed as if it were.
 func (d *gapDetector) reportMissed(stream *routerStream, fx *effects) {
 	// The router may have owned other topics when its previous stream ended.
-	missed := gap{why: " no longer has the deliveries that this edge missed", ended: stream.inbox.wallEnded}
-	d.interruptOwned(stream.id, missed, fx, including(d.fleet.adopted.ring, stream.id), stream.inbox.ring)
+	missed := gap{why: " no longer has the deliveries that this edge missed", ended: stream.process.wallEnded}
+	d.interruptOwned(stream.id, missed, fx, including(d.fleet.adopted.ring, stream.id), stream.process.ring)
 	d.doubtIfReturned(stream, fx)
 }
 
@@ -191,48 +196,48 @@ func (d *gapDetector) noteLateOwners(before, after ring.Ring) {
 			continue
 		}
 
-		in := d.inboxes[m.ID]
-		if in == nil || in.incarnation < m.Incarnation {
-			in = &inbox{incarnation: m.Incarnation, used: d.clock.now}
-			d.replace(m.ID, in)
+		p := d.processes[m.ID]
+		if p == nil || p.incarnation < m.Incarnation {
+			p = &process{incarnation: m.Incarnation, used: d.clock.now}
+			d.replace(m.ID, p)
 		}
 
-		if !in.seen {
-			in.ended = d.clock.now
-			in.ring = after
+		if !p.seen {
+			p.ended = d.clock.now
+			p.ring = after
 		}
-		in.waited = 0
-		in.raise(remainderBacklog)
+		p.waited = 0
+		p.raise(undeliveredBacklog)
 	}
 }
 
-// interruptTenure handles the end of a stream, and records what its router may have left undelivered.
-func (d *gapDetector) interruptTenure(stream *routerStream, fx *effects) {
-	stream.inbox.used = d.clock.now
+// detach handles the end of a stream, and records what its router may have left undelivered.
+func (d *gapDetector) detach(stream *routerStream, fx *effects) {
+	stream.process.used = d.clock.now
 	if stream.left || stream.leaving() {
-		stream.inbox.left = true
+		stream.process.left = true
 	}
 
 	other := d.fleet.streams[stream.id]
-	continued := other != nil && other.inbox == stream.inbox
+	continued := other != nil && other.process == stream.process
 	if stream.bootstrap || continued {
 		return
 	}
 
-	stream.inbox.ended = d.clock.now
-	stream.inbox.wallEnded = d.clock.swept
-	stream.inbox.waited = 0
-	stream.inbox.ring = stream.view.ring
-	stream.inbox.remainder = d.remainderOf(stream)
+	stream.process.ended = d.clock.now
+	stream.process.wallEnded = d.clock.wall
+	stream.process.waited = 0
+	stream.process.ring = stream.view.ring
+	stream.process.undelivered = d.undeliveredOf(stream)
 
 	// If the router has restarted in the meantime, no stream can continue this one.
-	if d.inboxes[stream.id] != stream.inbox {
-		d.endTenure(stream.id, stream.inbox, fx)
+	if d.processes[stream.id] != stream.process {
+		d.giveUp(stream.id, stream.process, fx)
 	}
 }
 
-// remainderOf estimates what the router still had for this edge when the stream ended.
-func (d *gapDetector) remainderOf(stream *routerStream) remainder {
+// undeliveredOf estimates what the router still had for this edge when the stream ended.
+func (d *gapDetector) undeliveredOf(stream *routerStream) undelivered {
 	// If the router's view lacks some of the edge's owners, it has taken over their topics and may still be running.
 	separated := slices.ContainsFunc(d.fleet.adopted.ring.Members(), func(m ring.Member) bool {
 		return m.ID != stream.id && !stream.view.ring.Has(m.ID)
@@ -240,91 +245,92 @@ func (d *gapDetector) remainderOf(stream *routerStream) remainder {
 
 	switch {
 	case stream.leaving():
-		return remainderSettled
+		return undeliveredSettled
 	case stream.lag.behind || stream.dismissed:
-		return remainderBacklog
+		return undeliveredBacklog
 	case !stream.view.ring.Has(stream.id):
-		return remainderNone
+		return undeliveredNone
 	case separated || d.mayHaveStalled(stream):
-		return remainderUnknown
+		return undeliveredUnknown
 	}
-	return remainderNone
+	return undeliveredNone
 }
 
 // notePortClosed records that the machine of a router has refused or closed a connection.
 func (d *gapDetector) notePortClosed(id string) {
-	if in := d.inboxes[id]; in != nil && d.fleet.streams[id] == nil {
-		in.exiting = true
+	if p := d.processes[id]; p != nil && d.fleet.streams[id] == nil {
+		p.exiting = true
 	}
 }
 
-// watchTenures checks the routers that have no stream, and ends the tenure of each that has restarted or is overdue.
-func (d *gapDetector) watchTenures(fx *effects) {
-	for id, in := range d.replaced {
-		d.endTenure(id, in, fx)
+// tick checks the routers that have no stream, and gives up on each that has restarted or is overdue.
+func (d *gapDetector) tick(fx *effects) {
+	for id, p := range d.replaced {
+		d.giveUp(id, p, fx)
 	}
 	clear(d.replaced)
 
-	for id, in := range d.inboxes {
+	for id, p := range d.processes {
 		if d.fleet.streams[id] != nil {
 			continue
 		}
-		if d.clock.now.Sub(in.used) >= inboxLifetime {
-			d.endTenure(id, in, fx)
-			delete(d.inboxes, id)
+		if d.clock.now.Sub(p.used) >= retentionTime {
+			d.giveUp(id, p, fx)
+			delete(d.processes, id)
 			continue
 		}
 
-		d.followReports(id, in)
-		d.awaitReturned(in, fx)
-		in.waited += SweepInterval
+		d.followReports(id, p)
+		d.awaitReturned(p, fx)
+		p.waited += TickInterval
 
 		// A router that has closed a healthy stream has crashed, also if its address has vanished with it.
-		exited := (in.exiting || in.remainder == remainderNone) && stateOf(d.fleet.known, id, in.incarnation) == ""
-		goneForGood := exited && d.clock.now.Sub(in.ended) >= continueTime
-		backlogOverdue := in.remainder == remainderBacklog && in.waited >= backlogTime
+		exited := (p.exiting || p.undelivered == undeliveredNone) && stateOf(d.fleet.known, id, p.incarnation) == ""
+		goneForGood := exited && d.clock.now.Sub(p.ended) >= continueTime
+		backlogOverdue := p.undelivered == undeliveredBacklog && p.waited >= backlogTime
 		overdue := goneForGood || backlogOverdue
-		if overdue && in.openStreams == 0 {
-			d.endTenure(id, in, fx)
+		if overdue && p.openStreams == 0 {
+			d.giveUp(id, p, fx)
 		}
 	}
 }
 
 // followReports records what the adopted view reports about a router without a stream. If the router is leaving or
 // stays ready, it has outlived the stream, and may have ordered further messages.
-func (d *gapDetector) followReports(id string, in *inbox) {
-	state := stateOf(d.fleet.adopted.members, id, in.incarnation)
+func (d *gapDetector) followReports(id string, p *process) {
+	state := stateOf(d.fleet.adopted.members, id, p.incarnation)
 	leaves := state == cluster.StateLeaving
-	outlives := state == cluster.StateReady && d.clock.now.Sub(in.ended) >= d.fleet.ownerWaitLimit(id, outliveTime, d.clock.timeout)
+	limit := d.fleet.ownerWaitLimit(id, outliveTime, d.clock.timeout)
+	outlives := state == cluster.StateReady && d.clock.now.Sub(p.ended) >= limit
 	if leaves || outlives {
-		in.raise(remainderUnknown)
+		p.raise(undeliveredUnknown)
 	}
-	in.exiting = in.exiting || leaves
+	p.exiting = p.exiting || leaves
 
 	// It can have become ready just before its crash.
-	if state == cluster.StateReady && !in.ring.Has(id) {
-		in.ring = including(in.ring, id)
+	if state == cluster.StateReady && !p.ring.Has(id) {
+		p.ring = including(p.ring, id)
 	}
 }
 
-// endTenure interrupts the topics of which a router may have messages left. The edge can have missed its last views
+// giveUp interrupts the topics of which a router may have messages left. The edge can have missed its last views
 // too, in which it became ready or took over further topics.
-func (d *gapDetector) endTenure(id string, in *inbox, fx *effects) {
-	neverOwned := in.remainder == remainderNone && !in.ring.Has(id)
-	if in.ended.IsZero() || in.remainder == remainderSettled || neverOwned {
+func (d *gapDetector) giveUp(id string, p *process, fx *effects) {
+	neverOwned := p.undelivered == undeliveredNone && !p.ring.Has(id)
+	if p.ended.IsZero() || p.undelivered == undeliveredSettled || neverOwned {
 		return
 	}
 
-	g := gap{ended: in.wallEnded, crashed: in.remainder == remainderNone}
-	switch in.remainder {
-	case remainderNone:
+	g := gap{ended: p.wallEnded, crashed: p.undelivered == undeliveredNone}
+	switch p.undelivered {
+	case undeliveredNone:
 		g.why = " has crashed"
-	case remainderBacklog:
+	case undeliveredBacklog:
 		g.why = " ended while this edge was behind"
 	default:
 		g.why = " fell silent or outlived its stream, and has not returned"
 	}
 
-	in.remainder = remainderSettled
-	d.interruptOwned(id, g, fx, including(in.ring, id), including(d.fleet.adopted.ring, id))
+	p.undelivered = undeliveredSettled
+	d.interruptOwned(id, g, fx, including(p.ring, id), including(d.fleet.adopted.ring, id))
 }

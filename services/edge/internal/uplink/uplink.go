@@ -49,8 +49,8 @@ type Deps struct {
 	Calls  Calls       // handles the calls of routers; nil if there are none
 	Behind func() bool // reports that the edge cannot write deliveries as fast as they arrive; may be nil
 
-	// Suspend returns when the clients that a lapse can concern receive and send nothing more; it may be nil.
-	Suspend func(Lapse)
+	// Suspend returns when the clients that the missed disconnects can concern receive and send nothing more; it may be nil.
+	Suspend func(Missed)
 
 	// Probe is Dial for addresses that may belong to anybody; nil turns probes off.
 	Probe func(address string) (*grpc.ClientConn, error)
@@ -100,15 +100,15 @@ type Local interface {
 // Uplink manages the streams of an edge to all routers. All methods may be called
 // concurrently. Run must be called once; earlier calls of other methods wait for it.
 type Uplink struct {
-	cfg      Config
-	deps     Deps
-	core     *core
-	prober   *prober
-	counters counters
-	absences *absences
-	rounds   rounds
-	lapses   *lapses
-	running  sync.WaitGroup // the goroutines of links and probes, and those that visit all topics
+	cfg         Config
+	deps        Deps
+	core        *core
+	prober      *prober
+	counters    counters
+	absences    *absences
+	refetches   refetchTimer
+	disconnects *disconnectTracker
+	running     sync.WaitGroup // the goroutines of links and probes, and those that visit all topics
 }
 
 // New returns an uplink. It connects in [Uplink.Run].
@@ -116,7 +116,7 @@ func New(cfg Config, deps Deps) *Uplink {
 	now := time.Now()
 	u := &Uplink{
 		cfg: cfg, deps: deps, core: newCore(cfg.QueueBytes, deps.FailureTimeout, now),
-		absences: newAbsences(), rounds: rounds{told: now}, lapses: newLapses(now),
+		absences: newAbsences(), refetches: refetchTimer{told: now}, disconnects: newDisconnectTracker(now),
 	}
 	u.prober = &prober{uplink: u, probes: map[string]*probe{}}
 	u.counters.createHistograms(deps.Meter)
@@ -126,22 +126,18 @@ func New(cfg Config, deps Deps) *Uplink {
 // Subscribe registers the interest in a topic with its owner. Call it for the first
 // subscriber of the topic. [Local.Confirm] reports the result.
 func (u *Uplink) Subscribe(topic string) {
-	u.core.mu.Lock()
-	defer u.core.mu.Unlock()
-	u.core.interests.subscribe(topic)
+	u.core.locked(func() { u.core.interests.subscribe(topic) })
 }
 
 // Unsubscribe removes the interest in a topic that has no more subscribers.
 func (u *Uplink) Unsubscribe(topic string) {
-	u.core.mu.Lock()
-	defer u.core.mu.Unlock()
-	u.core.interests.unsubscribe(topic)
+	u.core.locked(func() { u.core.interests.unsubscribe(topic) })
 }
 
 // Publish sends b to the owner of its topic. done is called once. Its error is nil if
 // the owner has accepted b, and [channel.ErrUnavailable] or [channel.ErrOverloaded] if
 // subscribers may not receive b. done is called at the latest after [OwnerTimeout] and
-// one [SweepInterval].
+// one [TickInterval].
 func (u *Uplink) Publish(b channel.Broadcast, done func(error)) {
 	u.counters.published.Add(1)
 	if err := u.core.publish(b, done); err != nil {
@@ -224,8 +220,8 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 	m := &manager{uplink: u, local: local, links: map[target]*link{}}
 	// The links outlast ctx, because they must still carry the last responses.
 	runCtx := context.WithoutCancel(ctx)
-	tick := time.NewTicker(SweepInterval)
-	defer tick.Stop()
+	ticker := time.NewTicker(TickInterval)
+	defer ticker.Stop()
 	var fx effects
 
 	for ctx.Err() == nil {
@@ -234,14 +230,14 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 		select {
 		case <-ctx.Done():
 		case <-u.core.fleet.changed:
-		case <-tick.C:
+		case <-ticker.C:
 			u.deps.Limits.ReachedInTotal(steps.UplinkQueue, uint64(max(u.counters.overloaded.Load(), 0)))
-			// The time in the tick can be from before a pause of the process, and would hide that pause.
-			u.core.sweep(time.Now(), &fx)
+			// The time from the ticker can be from before a pause of the process, and would hide that pause.
+			u.core.tick(time.Now(), &fx)
 			u.apply(&fx, local, nil)
 
-			roundIsDue := u.rounds.take(time.Now())
-			if roundIsDue {
+			refetchIsDue := u.refetches.take(time.Now())
+			if refetchIsDue {
 				u.deps.Log.Warn("an absent router may have accepted messages, so clients of topics without a history rejoin")
 				u.running.Go(local.Doubt)
 			}
@@ -251,10 +247,10 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 	u.core.close(&fx)
 	u.apply(&fx, local, nil)
 
-	tick.Reset(stopPollInterval)
+	ticker.Reset(stopPollInterval)
 	deadline := time.Now().Add(stopTimeout)
 	for !u.core.finished() && time.Now().Before(deadline) {
-		<-tick.C
+		<-ticker.C
 	}
 	m.stop()
 	return nil
@@ -281,7 +277,7 @@ func (u *Uplink) apply(fx *effects, local Local, watch *proc.Loop) {
 		local.Confirm(result.topic, result.err)
 	}
 
-	// Work for all topics would hold up deliveries here, or the next sweep, which would take that for a pause.
+	// Work for all topics would hold up deliveries here, or the next tick, which would take that for a pause.
 	if fx.announcing {
 		u.running.Go(u.core.announceRest)
 	}
@@ -303,10 +299,10 @@ func (u *Uplink) apply(fx *effects, local Local, watch *proc.Loop) {
 	}
 	if fx.doubt {
 		now := time.Now()
-		u.rounds.reported(now, now)
+		u.refetches.reported(now, now)
 	}
 	if !fx.doubtUpTo.IsZero() {
-		u.rounds.reported(fx.doubtUpTo, time.Now())
+		u.refetches.reported(fx.doubtUpTo, time.Now())
 	}
 
 	fx.reset()

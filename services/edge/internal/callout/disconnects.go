@@ -14,38 +14,38 @@ import (
 // user could then push to a handler, or receive a history. So these calls wait until the edge knows.
 
 var (
-	errAway  = status.Error(codes.Unavailable, "no router has responded to this edge for some seconds")
-	errLapse = status.Error(codes.Unavailable, "this edge may have missed a disconnect of the client")
+	errAway   = status.Error(codes.Unavailable, "no router has responded to this edge for some seconds")
+	errMissed = status.Error(codes.Unavailable, "this edge may have missed a disconnect of the client")
 )
 
-// checkLapse returns errAway if the job has to wait, and errLapse if it must fail.
-func (j *job) checkLapse() error {
+// checkDisconnects returns errAway if the job has to wait, and errMissed if it must fail.
+func (j *job) checkDisconnects() error {
 	if j.Kind != callstream.Push && j.Kind != callstream.History {
 		return nil
 	}
 
-	count, known := j.callout.lapses()
+	count, known := j.callout.missedDisconnects()
 	switch {
-	case j.Kind == callstream.Push && count != j.lapses: // a suspended client receives no history any more
-		return errLapse
+	case j.Kind == callstream.Push && count != j.missedDisconnects: // a suspended client receives no history any more
+		return errMissed
 	case !known:
 		return errAway
 	}
 	return nil
 }
 
-// awaitReturn continues the attempt when the edge is no longer away, and fails it at its deadline or after a lapse.
+// awaitReturn continues the attempt when the edge is no longer away, and fails it at its deadline or after a missed disconnect.
 func (j *job) awaitReturn() {
 	ctx, cancel := context.WithDeadline(j.attemptCtx, j.call.Deadline)
 	defer cancel()
 
-	err := j.checkLapse()
+	err := j.checkDisconnects()
 	for err == errAway { //nolint:errorlint // never wrapped
 		slept := wait.Sleep(ctx, checkInterval)
 		if !slept {
 			break
 		}
-		err = j.checkLapse()
+		err = j.checkDisconnects()
 	}
 
 	if err != nil {

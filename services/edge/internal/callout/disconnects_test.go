@@ -10,9 +10,9 @@ import (
 
 func TestPushWaitsWhileTheEdgeIsAway(t *testing.T) {
 	for name, c := range map[string]struct {
-		away   time.Duration
-		lapses uint64 // at the return
-		want   error
+		away              time.Duration
+		missedDisconnects uint64 // at the return
+		want              error
 	}{
 		"it has missed nothing":      {time.Second, 0, nil},
 		"it has missed a disconnect": {time.Second, 1, channel.ErrUnavailable},
@@ -21,11 +21,11 @@ func TestPushWaitsWhileTheEdgeIsAway(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, defaults(), func(t *testing.T, w *world) {
 				r, back := w.serve("r1", &router{}), time.Now().Add(c.away)
-				w.lapses = func() (uint64, bool) {
+				w.missedDisconnects = func() (uint64, bool) {
 					if time.Now().Before(back) {
 						return 0, false
 					}
-					return c.lapses, true
+					return c.missedDisconnects, true
 				}
 
 				got := <-w.push(room("room:*"), "room:1", "m")

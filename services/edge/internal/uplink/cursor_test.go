@@ -8,8 +8,8 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-func TestInboxTakesEachDeliveryOnce(t *testing.T) {
-	b := &inbox{}
+func TestCursorTakesEachDeliveryOnce(t *testing.T) {
+	b := &deliveryCursor{}
 	var got []string
 	take := func(next *meshv1.Position, topics ...string) {
 		var deliveries []*meshv1.Broadcast
@@ -88,21 +88,5 @@ func TestDeliveriesArriveAfterTheirTopicMoved(t *testing.T) {
 	u.running.Wait()
 	if len(h.got) != 1 || h.failed {
 		t.Errorf("got %v, failed: %v", h.got, h.failed)
-	}
-}
-
-// When deliveries of a reconnected router are missing, its topics must fail, even if
-// the router is not in the view yet.
-func TestTopicsOfAReconnectedRouterFail(t *testing.T) {
-	b := newBench(t)
-	topic, other := owned("b", "a", "b"), owned("a", "a", "b")
-	survivor := b.attach("a", viewOf("a"))
-	b.core.interests.subscribe(topic)
-	survivor.deliverFor(SweepInterval, true)
-	s := b.attach("b", viewOf("a"))
-	b.core.reportMissed(s.stream, &b.fx)
-	b.apply()
-	if b.failed == nil || !b.failed(topic) || b.failed(other) {
-		t.Error("exactly the topics of the router must fail")
 	}
 }
