@@ -119,14 +119,14 @@ type rollCall struct {
 
 func (r *rollCall) run(ctx context.Context) error {
 	for now := range wait.Ticks(ctx, balance.StepInterval) {
-		edges, _, _ := r.fleetState.read()
+		edges, _, _ := r.fleetState.snapshot()
 		if !anyGrouped(edges) {
 			continue
 		}
 
 		ids, err := r.attached(ctx)
 		if err == nil {
-			r.fleetState.list(ids, now)
+			r.fleetState.storeAttached(ids, now)
 		} else {
 			r.turn++
 		}

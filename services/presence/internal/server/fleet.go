@@ -54,7 +54,7 @@ func (s fleet) Watch(req *fleetv1.WatchRequest, stream grpc.ServerStreamingServe
 
 // now returns the fleet, and a channel that is closed when it changes.
 func (s fleet) now() (*fleetv1.Fleet, <-chan struct{}) {
-	edges, planner, changed := s.fleetState.read()
+	edges, planner, changed := s.fleetState.snapshot()
 	return &fleetv1.Fleet{
 		Edges: edges, Connections: balance.Connections(edges), Elected: planner, Instance: s.members.Self().ID,
 		Unheard: s.fleetState.unheard(edges),

@@ -163,5 +163,5 @@ func (b *fleetState) setOverrides(o *fleetv1.Overrides, changed time.Time) {
 	for _, a := range b.responders {
 		_ = a.queue.Push(struct{}{}) // full: a response is already pending
 	}
-	b.renew()
+	b.notify()
 }

@@ -27,21 +27,29 @@ type fleetState struct {
 	self string // id of this instance
 
 	// mu guards the fields below. Only the queues of responses are locked under it.
-	mu         sync.Mutex
+	mu sync.Mutex
+
+	// What edges and routers have reported.
 	reports    balance.Reports
-	planner    string
-	term       uint64             // number of planners so far
-	hints      map[string]hint    // by edge id, of this term
-	hinted     time.Time          // time of the planner's step
-	overrides  *fleetv1.Overrides // the latest overrides, or nil; immutable
-	rollout    rolloutWatch       // of the overrides
 	attendance attendance
-	watch      choice.Watch
-	drained    time.Time            // of the last report of a draining edge with clients
-	drainedIn  string               // the group of that edge
+	drained    time.Time // of the last report of a draining edge with clients
+	drainedIn  string    // the group of that edge
+
+	// What the planner has decided.
+	planner string          // its id
+	term    uint64          // number of planners so far
+	hints   map[string]hint // by edge id, of this term
+	hinted  time.Time       // time of the planner's step
+
+	// What operators have decided; see fleet_overrides.go.
+	overrides *fleetv1.Overrides // the latest overrides, or nil; immutable
+	rollout   rolloutWatch       // of the overrides
+	watch     choice.Watch
+
+	// The receivers of changes.
 	responders map[uint64]responder // by number of the stream
 	version    uint64               // of the reports, at the last change
-	changed    chan struct{}        // closed and replaced when the result of read changes
+	changed    chan struct{}        // closed and replaced when the edges, the planner or the overrides change
 }
 
 // hint is valid for one incarnation of an edge, because its totals restart at 0 with the
@@ -62,8 +70,8 @@ func newFleetState(self string) *fleetState {
 	return &fleetState{self: self, responders: map[uint64]responder{}, changed: make(chan struct{})}
 }
 
-// open returns the number of a new stream of reports.
-func (b *fleetState) open() uint64 {
+// openStream returns the number of a new stream of reports.
+func (b *fleetState) openStream() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.reports.Open()
@@ -78,11 +86,12 @@ func (b *fleetState) addResponder(stream uint64, id string, q *queue.Queue[struc
 	_ = q.Push(struct{}{}) // the queue is empty
 }
 
-// report stores a report. If it contains newer overrides, fleetState adopts them.
-func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
+// storeReport takes ownership of a report: it completes e with its group and the shared overrides, and keeps it. If the
+// report has newer overrides, fleetState adopts them.
+func (b *fleetState) storeReport(stream uint64, e *fleetv1.Edge) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	defer b.notify()
+	defer b.notifyIfReportsChanged()
 
 	order := overrides.Compare(e.GetOverrides(), b.overrides)
 	if order == 0 {
@@ -107,23 +116,23 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	return nil
 }
 
-// list stores the edges that were attached to a router at the given time.
-func (b *fleetState) list(ids []string, requested time.Time) {
+// storeAttached stores the edges that were attached to a router at the given time.
+func (b *fleetState) storeAttached(ids []string, requested time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.attendance.list(ids, requested)
 }
 
-// ended removes a stream. With left, it also removes the edge, because the edge has
+// closeStream removes a stream. With left, it also removes the edge, because the edge has
 // stopped. Otherwise the edge vanishes if it does not connect again.
-func (b *fleetState) ended(stream uint64, id string, left bool) {
+func (b *fleetState) closeStream(stream uint64, id string, left bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
 	delete(b.responders, stream)
 	if left {
 		b.reports.Leave(stream, id)
-		b.notify()
+		b.notifyIfReportsChanged()
 	} else {
 		b.reports.Break(stream, id, time.Now())
 	}
@@ -135,7 +144,7 @@ func (b *fleetState) expire(now time.Time) (time.Time, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	next := b.reports.Expire(now)
-	b.notify()
+	b.notifyIfReportsChanged()
 	return next, b.changed
 }
 
@@ -148,21 +157,15 @@ func (b *fleetState) setPlanner(id string) {
 		b.planner = id
 		b.hints = nil
 		b.term++
-		b.renew()
+		b.notify()
 	}
 }
 
-func (b *fleetState) plans() string {
+// currentPlanner returns the id of the planner, or "", and its term.
+func (b *fleetState) currentPlanner() (id string, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.planner
-}
-
-// leads returns the term, and whether this instance is the planner.
-func (b *fleetState) leads() (term uint64, leads bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.term, b.planner == b.self
+	return b.planner, b.term
 }
 
 // sample returns the fleet for the planner, and the term. It returns false if another
@@ -182,9 +185,9 @@ func (b *fleetState) sample(now time.Time) (s balance.Sample, term uint64, leads
 	return s, b.term, true
 }
 
-// decide stores the hints that a planner computed from a sample, unless its term has
+// storeHints stores the hints that a planner computed from a sample, unless its term has
 // ended. Edges with a changed hint get a response immediately.
-func (b *fleetState) decide(term uint64, s balance.Sample, hints map[string]*meshv1.Hint) {
+func (b *fleetState) storeHints(term uint64, s balance.Sample, hints map[string]*meshv1.Hint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -229,9 +232,9 @@ func (b *fleetState) response(stream uint64) *meshv1.ReportResponse {
 	return r
 }
 
-// read returns the edges, the planner, and a channel that is closed when one of them
+// snapshot returns the edges, the planner, and a channel that is closed when one of them
 // changes.
-func (b *fleetState) read() ([]*fleetv1.Edge, string, <-chan struct{}) {
+func (b *fleetState) snapshot() ([]*fleetv1.Edge, string, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.reports.Edges(time.Now()), b.planner, b.changed
@@ -251,16 +254,16 @@ func (b *fleetState) vanished(now time.Time) []balance.Vanished {
 	return b.reports.Vanished(now)
 }
 
-// notify wakes up readers if the reports have changed. The caller holds mu.
-func (b *fleetState) notify() {
+// notifyIfReportsChanged wakes up readers if the reports have changed. The caller holds mu.
+func (b *fleetState) notifyIfReportsChanged() {
 	if v := b.reports.Version(); v != b.version {
 		b.version = v
-		b.renew()
+		b.notify()
 	}
 }
 
-// renew wakes up readers. The caller holds mu.
-func (b *fleetState) renew() {
+// notify wakes up readers. The caller holds mu.
+func (b *fleetState) notify() {
 	close(b.changed)
 	b.changed = make(chan struct{})
 }

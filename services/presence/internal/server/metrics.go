@@ -51,7 +51,7 @@ func newInstruments(meter metric.Meter, b *fleetState) (*instruments, error) {
 	edges := all.Gauge("skein.fleet.edges", "", "Edges with a valid lease.")
 	connections := all.Gauge("skein.fleet.connections", "", "Client connections of all edges with a valid lease.")
 	err5 := all.Observe(func(o metric.Observer) {
-		reports, _, _ := b.read()
+		reports, _, _ := b.snapshot()
 		metrics.Int(o, edges, len(reports))
 		metrics.Int(o, connections, balance.Connections(reports))
 	})

@@ -105,7 +105,7 @@ func (o *overviews) sample(ctx context.Context) overview.Sample {
 
 	vanished := s.fleetState.vanished(time.Now()) // before the calls, so that their findings name each of these edges
 	o.call(ctx, members)
-	edges, planner, _ := s.fleetState.read()
+	edges, planner, _ := s.fleetState.snapshot()
 	edges = slices.DeleteFunc(edges, func(e *fleetv1.Edge) bool {
 		return slices.ContainsFunc(vanished, func(v balance.Vanished) bool { return v.ID == e.GetId() })
 	})

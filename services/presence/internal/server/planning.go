@@ -96,7 +96,7 @@ func (p *planning) step(ctx context.Context, now time.Time) {
 	p.wake()
 	p.mu.Unlock()
 
-	p.fleetState.decide(term, sample, decision.Hints)
+	p.fleetState.storeHints(term, sample, decision.Hints)
 	p.metrics.moves(ctx, before, decision.Status, history)
 	p.logChanges(ctx, before, decision.Status, history)
 }
@@ -110,9 +110,9 @@ func (p *planning) wake() {
 // last returns the planner and the status of its last step, if its term has not ended.
 // The caller holds mu.
 func (p *planning) last() (Planner, *fleetv1.Status, error) {
-	term, leads := p.fleetState.leads()
+	id, term := p.fleetState.currentPlanner()
 	stepped := p.planner != nil && p.term == term
-	if !leads || !stepped {
+	if id != p.fleetState.self || !stepped {
 		return nil, nil, errJustElected
 	}
 	return p.planner, p.status, nil

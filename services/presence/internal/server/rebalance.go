@@ -107,7 +107,7 @@ func (s rebalance) History(ctx context.Context, req *fleetv1.HistoryRequest) (*f
 
 // elected returns a client for the instance that plans, or nil if it is this one.
 func (s rebalance) elected(ctx context.Context) (fleetv1.RebalanceServiceClient, error) {
-	id := s.fleetState.plans()
+	id, _ := s.fleetState.currentPlanner()
 	switch {
 	case id == s.fleetState.self:
 		return nil, nil
@@ -156,7 +156,7 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 	var converged <-chan time.Time
 	waited := false
 	for {
-		edges, _, changed := s.fleetState.read()
+		edges, _, changed := s.fleetState.snapshot()
 		if latest := s.fleetState.latest(); overrides.Compare(latest, given) > 0 {
 			if !overrides.Holds(req, latest) {
 				return nil, status.Errorf(codes.Aborted, "presence: %s accepted another command at the same time, which replaced this one; check the status and repeat the command",

@@ -28,7 +28,7 @@ func (s reports) Report(stream grpc.BidiStreamingServer[meshv1.ReportRequest, me
 	ctx := stream.Context()
 	r := &reporter{
 		Service:    s.Service,
-		stream:     s.fleetState.open(),
+		stream:     s.fleetState.openStream(),
 		responders: queue.New(1, func(struct{}) int { return 1 }),
 	}
 
@@ -83,7 +83,7 @@ func (r *reporter) handle(ctx context.Context, req *meshv1.ReportRequest) error 
 		return status.Errorf(codes.InvalidArgument, "presence: %v", err)
 	}
 
-	err = r.fleetState.report(r.stream, edge)
+	err = r.fleetState.storeReport(r.stream, edge)
 	switch {
 	case errors.Is(err, balance.ErrEarlierIncarnation):
 		r.metrics.refuse(ctx, refusedEarlierIncarnation)
@@ -113,7 +113,7 @@ func (r *reporter) ended(err error) {
 	r.done = true
 	finished := err == nil || r.last.GetConnections() == 0
 	left := r.last.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && finished
-	r.fleetState.ended(r.stream, r.last.GetId(), left)
+	r.fleetState.closeStream(r.stream, r.last.GetId(), left)
 }
 
 // ending converts the reason for the end of a stream to a gRPC status.

@@ -170,7 +170,7 @@ func (s *Service) SetPlanner(id string) { s.fleetState.setPlanner(id) }
 // Fleet returns the last reports of the edges, which must not be changed, and whether
 // this instance is the planner.
 func (s *Service) Fleet() (edges []*fleetv1.Edge, elected bool) {
-	edges, planner, _ := s.fleetState.read()
+	edges, planner, _ := s.fleetState.snapshot()
 	return edges, planner == s.fleetState.self
 }
 
