@@ -13,7 +13,7 @@ type Options struct {
 	Wait     time.Duration `conf:"drain-wait" usage:"maximum time for a client to respond when its connection is closed"`
 	Calls    time.Duration `conf:"drain-calls" reload:"true" usage:"maximum time after the last disconnect for which a drain waits for pushes and calls of handlers in progress; keep it above twice the timeout of your handlers"`
 
-	// SpreadSet makes a drain use all of Spread even if that equals the default.
+	// SpreadSet reports that the operator has written drain-spread, with any value. Package conf sets it.
 	SpreadSet bool
 }
 
@@ -24,14 +24,19 @@ const (
 	defaultDeadline = 45 * time.Second
 )
 
-// Configure returns the part of a [Config] that the options decide.
+// Configure returns the part of a [Config] that the options decide. A drain has one of two schedules:
+//   - Fixed, if the operator has written drain-spread: the drain takes that long, because the app may have work for each
+//     returning client that Skein cannot see. This also holds for a value that equals the default.
+//   - Automatic otherwise: [DefaultSpread] is only a maximum, and slow handlers can extend the drain to its deadline.
 func Configure(o Options) Config {
-	c := Config{Delay: o.Delay, Spread: o.Spread, Deadline: o.Deadline, Wait: o.Wait, Calls: o.Calls}
-	c.Even = o.SpreadSet || o.Spread != DefaultSpread
-	if !c.Even {
-		c.Deadline = cmp.Or(o.Deadline, defaultDeadline)
-		c.Spread = min(c.Spread, max(c.Deadline, 0))
+	fixed := o.SpreadSet || o.Spread != DefaultSpread // a Go program changes Spread without SpreadSet
+	c := Config{Delay: o.Delay, Spread: o.Spread, Even: fixed, Deadline: o.Deadline, Wait: o.Wait, Calls: o.Calls}
+	if fixed {
+		return c
 	}
+
+	c.Deadline = cmp.Or(o.Deadline, defaultDeadline)
+	c.Spread = min(DefaultSpread, max(c.Deadline, 0)) // a negative deadline is an error only of its own option
 	return c
 }
 
