@@ -9,33 +9,51 @@ import (
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/services/edge/internal/admit"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/monitor"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 	"github.com/skein-mesh/skein/services/edge/internal/session"
+	"github.com/skein-mesh/skein/services/edge/internal/socket"
 	"github.com/skein-mesh/skein/services/edge/internal/transport"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 )
 
-// waitingBytes returns the memory for the requests that wait for their admission. The messages that
-// wait for handlers may use as much.
-func (e *Edge) waitingBytes() int {
-	const share, most = 8, 512 << 20
-	return int(min(cmp.Or(e.deps.Memory/share, most), most))
+// admission has the limits that all mounts share for new clients, and the disconnects that can overtake a handshake.
+// Its fields are static, and each of them is safe for concurrent use. The requests in the lobby use at most
+// waitingBytes, and so do those in requests.
+type admission struct {
+	started      time.Time // disconnects has none from before this time
+	maxHeader    int
+	waitingBytes int // the messages that wait for handlers may use as much
+
+	addresses   socket.Addresses
+	users       userlimit.Table
+	refusals    *admit.Refusals
+	lobby       *backoff.Lobby
+	requests    *backoff.Budget // for streams that open, and for broadcasts over HTTP
+	disconnects admit.Disconnects
 }
 
-// newLobby returns the lobby of the edge. Held refusals leave a tenth of the connections free, so
-// that they never make the edge full.
-func (e *Edge) newLobby() *backoff.Lobby {
-	return &backoff.Lobby{Bytes: e.waitingBytes(), Spare: func() bool {
-		now, limit := e.clients.sockets.Connections()
+// newAdmission returns the admission for a limit of memory, which is 0 if unknown. Held refusals leave a tenth of the
+// connections free, so that they never make the edge full.
+func newAdmission(cfg Config, memory uint64, connections func() (now, limit int), started time.Time) *admission {
+	const share, most = 8, 512 << 20
+	bytes := int(min(cmp.Or(memory/share, most), most))
+	spare := func() bool {
+		now, limit := connections()
 		return now < limit-limit/10
-	}}
+	}
+
+	return &admission{
+		started: started, maxHeader: int(cfg.MaxHeader), waitingBytes: bytes, refusals: admit.NewRefusals(cfg.RefusalThrottle),
+		lobby: &backoff.Lobby{Bytes: bytes, Spare: spare}, requests: &backoff.Budget{Bytes: bytes},
+	}
 }
 
 // costOf returns the approximate memory of a request while it waits, in bytes.
-func (e *Edge) costOf(r *transport.Request) int {
+func (a *admission) costOf(r *transport.Request) int {
 	const (
 		fixed  = 24 << 10 // the stack of its goroutine, and small buffers
 		copies = 4        // of its text: parsed, for the handler, and encoded
@@ -49,7 +67,7 @@ func (e *Edge) costOf(r *transport.Request) int {
 			fields++
 		}
 	}
-	return fixed + int(e.cfg.MaxHeader) + copies*(text+fields*field)
+	return fixed + a.maxHeader + copies*(text+fields*field)
 }
 
 // authorize decides about a request, within its trace.
@@ -89,15 +107,15 @@ func (p *mountServer) decide(ctx context.Context, r *transport.Request) (protoco
 	// Nothing else makes a request wait.
 	mayWait := p.current().CallsHandler() || e.current().MaxConnectionsPerUser > 0
 	if mayWait {
-		cost := e.costOf(r)
-		entered := e.lobby.Enter(cost)
+		cost := e.admission.costOf(r)
+		entered := e.admission.lobby.Enter(cost)
 		if !entered {
 			e.rejected.Add(ctx, "handshakes_waiting", "socket refused", "mount", p.path, "detail", "too many clients wait for the connect handler")
 			return protocol.Hello{}, backoff.Refusal{
 				Status: http.StatusTooManyRequests, Body: channel.ErrOverloaded.Error(), RetryAfter: backoff.Soon(), Follows: follows,
 			}
 		}
-		defer e.lobby.Leave(cost)
+		defer e.admission.lobby.Leave(cost)
 	}
 
 	client, refusal := p.authorizer.Admit(ctx, r)
@@ -107,7 +125,7 @@ func (p *mountServer) decide(ctx context.Context, r *transport.Request) (protoco
 	}
 
 	if refusal.Status == 0 && kind.Stays {
-		hasRoom := e.users.MakeRoom(ctx, client.SocketUser())
+		hasRoom := e.admission.users.MakeRoom(ctx, client.SocketUser())
 		if !hasRoom {
 			p.recordTooMany(ctx, client.SocketUser())
 			refusal = backoff.Refusal{Status: http.StatusTooManyRequests, Body: userlimit.ReasonTooMany, RetryAfter: backoff.Least + backoff.Soon()}
@@ -118,7 +136,7 @@ func (p *mountServer) decide(ctx context.Context, r *transport.Request) (protoco
 	}
 
 	if kind.Impatient && !follows {
-		return protocol.Hello{}, e.lobby.Hold(ctx, refusal, began)
+		return protocol.Hello{}, e.admission.lobby.Hold(ctx, refusal, began)
 	}
 	refusal.Follows = follows
 	return protocol.Hello{}, refusal
@@ -129,7 +147,7 @@ func (p *mountServer) recordTooMany(ctx context.Context, user string) {
 	const detail = "the user has reached max-connections-per-user"
 	p.edge.rejected.Add(ctx, "user_limit", "socket refused", "mount", p.path, "user", user, "detail", detail)
 	p.edge.rejected.At(steps.Connect).Failed("user_limit", func() string { return detail })
-	p.edge.endings.Add(user, session.Ending{Kind: session.ConnectionRejected, Reason: userlimit.ReasonTooMany, Detail: detail})
+	p.edge.monitor.Endings.Add(user, session.Ending{Kind: session.ConnectionRejected, Reason: userlimit.ReasonTooMany, Detail: detail})
 }
 
 // countedOccupants also reports the end of each socket to the limit of its user.

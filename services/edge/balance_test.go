@@ -16,8 +16,11 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/telemetry"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/internal/drain"
+	"github.com/skein-mesh/skein/services/edge/internal/hints"
 	"github.com/skein-mesh/skein/services/edge/internal/transport"
 )
 
@@ -86,11 +89,11 @@ func agentLine(t *testing.T, e *Edge) string {
 
 func TestPresenceSendsWeightToLoadBalancer(t *testing.T) {
 	e := serving(t)
-	e.handleReportResponse("p1", &meshv1.ReportResponse{LeaseMs: 30_000})
+	e.balancing.handleReportResponse("p1", &meshv1.ReportResponse{LeaseMs: 30_000})
 	if e.sample().GetPolled() {
 		t.Error("no load balancer has received the weight")
 	}
-	e.handleReportResponse("p2", &meshv1.ReportResponse{LeaseMs: 30_000, Polled: true})
+	e.balancing.handleReportResponse("p2", &meshv1.ReportResponse{LeaseMs: 30_000, Polled: true})
 	if !e.sample().GetPolled() {
 		t.Error("a load balancer has received the weight from p2, but the edge does not report it")
 	}
@@ -112,7 +115,7 @@ func TestEdgeFollowsHints(t *testing.T) {
 	if s := e.sample(); s.GetWeight() != 100 || s.GetPlanner() != "" || s.GetPolled() || s.GetConnections() != 2 {
 		t.Errorf("before: %v", s)
 	}
-	e.handleReportResponse("p1", &meshv1.ReportResponse{
+	e.balancing.handleReportResponse("p1", &meshv1.ReportResponse{
 		LeaseMs: 30_000, Hint: &meshv1.Hint{Weight: 42, MovedUntil: 1, Rate: 100}, Overrides: &fleetv1.Overrides{Seq: 3, Instance: "p2"},
 	})
 	if code, reason := closing(t, first); code != 1012 || reason != "rebalance" {
@@ -135,7 +138,7 @@ func TestEdgeFollowsHints(t *testing.T) {
 	if s.GetWeightAgeMs() > s.GetUptimeMs() {
 		t.Errorf("the weight is %d ms old, but the edge only %d ms", s.GetWeightAgeMs(), s.GetUptimeMs())
 	}
-	e.handleReportResponse("p1", &meshv1.ReportResponse{LeaseMs: 30_000}) // it is not the planner any more
+	e.balancing.handleReportResponse("p1", &meshv1.ReportResponse{LeaseMs: 30_000}) // it is not the planner any more
 	if line := agentLine(t, e); line != "up ready 100%" {
 		t.Errorf("the agent responded %q", line)
 	}
@@ -148,7 +151,7 @@ func TestOperatorDrainsAndUndrains(t *testing.T) {
 	e := serving(t)
 	socket := connect(t, e)
 	overrides := func(seq uint64, drains ...*fleetv1.Drain) {
-		e.handleReportResponse("p1", &meshv1.ReportResponse{Overrides: &fleetv1.Overrides{Seq: seq, Drains: drains}})
+		e.balancing.handleReportResponse("p1", &meshv1.ReportResponse{Overrides: &fleetv1.Overrides{Seq: seq, Drains: drains}})
 	}
 	clients := "http://" + e.deps.Clients.Addr().String()
 	admin := "http://" + e.deps.Admin.Addr().String()
@@ -207,7 +210,7 @@ func TestDrainEndsPolls(t *testing.T) {
 		return false
 	})
 	order := &fleetv1.Overrides{Seq: 1, Drains: []*fleetv1.Drain{{Edge: "e1", Incarnation: e.incarnation}}}
-	e.handleReportResponse("p1", &meshv1.ReportResponse{Overrides: order})
+	e.balancing.handleReportResponse("p1", &meshv1.ReportResponse{Overrides: order})
 	if body := <-responded; !strings.Contains(body, `"status":500`) {
 		t.Errorf("the response to the poll is %s", body)
 	}
@@ -233,4 +236,26 @@ func TestAgentChecksAreCounted(t *testing.T) {
 			return m.Name == "skein.edge.agent.checks" && sum.DataPoints[0].Value == 2
 		})
 	})
+}
+
+func TestWeightFollowsUnreachableRoutersAndTheDrain(t *testing.T) {
+	tel, now := telemetry.Nop(), time.Now()
+	d, err := drain.New(drain.Config{}, drain.Deps{Open: func() int { return 0 }, Changed: func() {}, Log: tel.Log, Meter: tel.Meter})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var unreachable []string
+	b := &balancing{
+		hints: hints.New("e1", 1, now), drain: d, overload: &overload{connections: func() (int, int) { return 0, 100 }},
+		unreachable: func() ([]string, time.Time) { return unreachable, now },
+	}
+
+	weights := []uint32{b.agentStatus(now).weight}
+	unreachable = []string{"r1"}
+	weights = append(weights, b.agentStatus(now).weight)
+	b.Learn(&fleetv1.Overrides{Seq: 1, Drains: []*fleetv1.Drain{{Edge: "e1", Incarnation: 1}}}, now)
+	weights = append(weights, b.agentStatus(now).weight)
+	if want := []uint32{100, 10, 0}; !slices.Equal(weights, want) {
+		t.Errorf("got the weights %v, want %v", weights, want)
+	}
 }

@@ -90,7 +90,7 @@ func (e calls) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 	// A client that is still being admitted has no session yet, so it checks this list afterwards.
 	canMatch := c == nil || c.GetId() != 0
 	if what.GetTopic() == "" && canMatch {
-		e.disconnects.Add(what.GetUser(), c.GetId(), what.GetReason())
+		e.admission.disconnects.Add(what.GetUser(), c.GetId(), what.GetReason())
 	}
 
 	// Likewise, a join checks these when a token or a handler names its user.

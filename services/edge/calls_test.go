@@ -118,9 +118,9 @@ func TestDisconnect(t *testing.T) {
 func TestDisconnectReachesAClientThatIsStillConnecting(t *testing.T) {
 	e := serving(t)
 	for topic, want := range map[string]bool{"": true, "room:1": false} {
-		began := e.disconnects.Mark()
+		began := e.admission.disconnects.Mark()
 		calls{e}.disconnect(&meshv1.Disconnect{Topic: topic, Connection: &meshv1.Connection{Edge: "e1", Id: 7}})
-		if _, got := e.disconnects.Since(began, protocol.Hello{}, 7); got != want {
+		if _, got := e.admission.disconnects.Since(began, protocol.Hello{}, 7); got != want {
 			t.Errorf("with the topic %q, the client is rejected: %t, want %t", topic, got, want)
 		}
 	}

@@ -9,16 +9,30 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/transport"
 )
 
-// clients has the connections of all transports.
+// clients has the connections of all transports, and the state of their end. All methods may be called concurrently.
+// Each channel is closed at most once, and restarting is set before restart is closed.
 type clients struct {
 	// Static after [New].
-	sockets *socket.Server
-	mounts  []*mountServer
+	sockets   *socket.Server
+	mounts    []*mountServer
+	abandoned chan struct{} // closed when a stop no longer waits for clients
+	restart   chan struct{} // closed when the only edge is to close all connections
+	served    chan struct{} // closed after the work of the last client
 
-	restarting atomic.Bool // the only edge is closing all connections, and their clients wait for the next process
-
-	explained atomic.Uint64 // connections that were opened only to tell a rejected client the reason
+	restarting atomic.Bool   // the only edge is closing all connections, and their clients wait for the next process
+	lastID     atomic.Uint64 // of a connection
+	explained  atomic.Uint64 // connections that were opened only to tell a rejected client the reason
 }
+
+func newClients() *clients {
+	return &clients{abandoned: make(chan struct{}), restart: make(chan struct{}), served: make(chan struct{})}
+}
+
+// nextID returns a new connection id, unique for all transports and starting at 1.
+func (cs *clients) nextID() uint64 { return cs.lastID.Add(1) }
+
+// connections returns the number of connections at the listener, and their limit.
+func (cs *clients) connections() (now, limit int) { return cs.sockets.Connections() }
 
 // httpServers yields the HTTP transports of all mounts.
 func (cs *clients) httpServers(yield func(httpTransport) bool) {
@@ -116,6 +130,16 @@ func (cs *clients) count() (n int) {
 		n += s.Count()
 	}
 	return n
+}
+
+// awaited returns the number of connections for which a drain waits.
+func (cs *clients) awaited() int {
+	select {
+	case <-cs.abandoned:
+		return 0
+	default:
+		return cs.count()
+	}
 }
 
 // open is the number of connections that are not closing.

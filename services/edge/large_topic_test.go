@@ -50,7 +50,7 @@ func withBacklog(t *testing.T, seconds int) *Edge {
 	for range seconds {
 		h.Deliver(channel.Broadcast{Topic: "room:1", Event: "e", Payload: payload})
 	}
-	return &Edge{hub: h, deps: Deps{Telemetry: telemetry.Nop()}}
+	return &Edge{hub: h, clients: newClients(), deps: Deps{Telemetry: telemetry.Nop()}}
 }
 
 func TestCloseWaitsOnlyForItsOwnTopics(t *testing.T) {
@@ -72,8 +72,7 @@ func TestSingleServerDeliversItsBacklogsBeforeItDisconnects(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			e, began := withBacklog(t, seconds), time.Now()
 			e.settings.Store(&settings{draining: drain.Config{Deadline: 5 * time.Second}})
-			e.restart, e.served = make(chan struct{}), make(chan struct{})
-			close(e.served)
+			close(e.clients.served)
 
 			e.disconnectAll()
 			if took := time.Since(began); took != want {

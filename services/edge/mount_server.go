@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/telemetry"
@@ -14,7 +13,6 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/admit"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/longpoll"
-	"github.com/skein-mesh/skein/services/edge/internal/monitor"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/session"
 	"github.com/skein-mesh/skein/services/edge/internal/socket"
@@ -66,28 +64,23 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
 		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, e.uplink.Ready},
-		Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
+		Refusals: e.admission.refusals, Rejected: e.rejected, Endings: e.monitor.Endings, Log: tel.Log, Meter: tel.Meter,
 		Supabase: e.cfg.supabaseKeys(m),
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	p.sessions, err = session.NewShared(session.Deps{
-		Hub: e.hub, Mesh: e.uplink, Histories: e.histories,
-		Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
-		Backend: e.callout, Tokens: e.tokens, Presence: e.presence,
-		Occupants: countedOccupants{e.occupants, &e.users, &e.clients}, Tracer: monitor.SessionTracer(tel.Tracer), Meter: tel.Meter,
-		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID), PublicEdge: e.publicID(),
-		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
-		Directory: e.directory, Budget: e.memory, Endings: e.endings, Steps: e.rejected, RefetchDelay: e.refetchDelay,
-		Dropped: func(user string, messages int, why error) {
-			e.rejected.Add(context.Background(), "closed socket: "+why.Error(), "messages dropped", "mount", m.Path, "user", user, "messages", messages) //nolint:forbidigo // the socket has closed
-		},
-		Rejected: func(topic, user, reason string) {
-			e.rejected.Add(context.Background(), reason, "join refused", "mount", m.Path, "topic", topic, "user", user) //nolint:forbidigo // the join's context is that of its socket
-		},
-	}, e.cfg.sessionLimits(m))
+	deps := e.sessions
+	deps.Mount, deps.Namespaces = m.Path, names
+	deps.CloseOnError, deps.CloseReasonEvent = m.CloseOnError, m.CloseReasonEvent
+	deps.Dropped = func(user string, messages int, why error) {
+		e.rejected.Add(context.Background(), "closed socket: "+why.Error(), "messages dropped", "mount", m.Path, "user", user, "messages", messages) //nolint:forbidigo // the socket has closed
+	}
+	deps.Rejected = func(topic, user, reason string) {
+		e.rejected.Add(context.Background(), reason, "join refused", "mount", m.Path, "topic", topic, "user", user) //nolint:forbidigo // the join's context is that of its socket
+	}
+	p.sessions, err = session.NewShared(deps, e.cfg.sessionLimits(m))
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +93,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 
 // admit implements [transport.Admit].
 func (p *mountServer) admit(ctx context.Context, r *transport.Request) (func(transport.Conn) transport.Handler, backoff.Refusal) {
-	mark := p.edge.disconnects.Mark()
+	mark := p.edge.admission.disconnects.Mark()
 	rules := p.edge.current()
 	left, wasMoved := takeDeparture(r.Params)
 	client, refusal := p.authorize(ctx, r)
@@ -108,7 +101,7 @@ func (p *mountServer) admit(ctx context.Context, r *transport.Request) (func(tra
 		return nil, refusal
 	}
 
-	if wasMoved && p.edge.mayHaveMissedDisconnect(client.SocketUser(), left) {
+	if wasMoved && p.edge.admission.mayHaveMissedDisconnect(client.SocketUser(), left) {
 		client.Expected = client.Expected.WithLoginCheck()
 	}
 
@@ -118,7 +111,7 @@ func (p *mountServer) admit(ctx context.Context, r *transport.Request) (func(tra
 			return session.NewRejected(c, client)
 		}
 		if s, ok := c.(*sse.Stream); ok {
-			reserved := s.Reserve(p.edge.requests, p.edge.uplink.Ready())
+			reserved := s.Reserve(p.edge.admission.requests, p.edge.uplink.Ready())
 			if !reserved {
 				return transport.NoHandler{}
 			}
@@ -136,7 +129,7 @@ func (p *mountServer) open(c transport.Conn, client protocol.Hello, mark admit.M
 	if disconnected {
 		return transport.NoHandler{}
 	}
-	entered := p.edge.users.Enter(client.SocketUser(), c)
+	entered := p.edge.admission.users.Enter(client.SocketUser(), c)
 	if !entered { // another handshake has taken the last place
 		p.recordTooMany(context.Background(), client.SocketUser()) //nolint:forbidigo // the request has ended
 		c.Close(wsframe.CodePolicy, userlimit.ReasonTooMany)
@@ -159,7 +152,7 @@ func (p *mountServer) open(c transport.Conn, client protocol.Hello, mark admit.M
 }
 
 func (p *mountServer) closeIfDisconnected(c transport.Conn, client protocol.Hello, mark admit.Mark) bool {
-	reason, applies := p.edge.disconnects.Since(mark, client, c.ID())
+	reason, applies := p.edge.admission.disconnects.Since(mark, client, c.ID())
 	if applies {
 		c.Close(wsframe.CodeGoingAway, reason)
 	}
@@ -210,12 +203,4 @@ func pattern(path string) string {
 		}
 	}
 	return strings.Join(segments, "/")
-}
-
-// publicID returns the id that clients may read. It can be the name of a machine, so only the demo reveals it.
-func (e *Edge) publicID() string {
-	if !e.cfg.Demo {
-		return ""
-	}
-	return e.cfg.ID
 }

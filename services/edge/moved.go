@@ -30,6 +30,6 @@ func takeDeparture(params url.Values) (left time.Time, wasMoved bool) {
 // mayHaveMissedDisconnect reports whether a backend may have disconnected a user while the client had no socket. Only
 // such clients ask their backend whether they are still logged in, so a rolling restart causes it no requests.
 // An edge that has started during the absence cannot know.
-func (e *Edge) mayHaveMissedDisconnect(user string, left time.Time) bool {
-	return left.Before(e.startTime) || e.disconnects.Recent(user, time.Since(left)+moveTransit)
+func (a *admission) mayHaveMissedDisconnect(user string, left time.Time) bool {
+	return left.Before(a.started) || a.disconnects.Recent(user, time.Since(left)+moveTransit)
 }

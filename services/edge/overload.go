@@ -29,7 +29,7 @@ type overload struct {
 
 func (e *Edge) newOverload() *overload {
 	return &overload{
-		connections: func() (now, limit int) { return e.clients.sockets.Connections() },
+		connections: e.clients.connections,
 		limit:       e.deps.Memory,
 		used: func() uint64 {
 			_, used, _ := e.deps.Usage() // the reporter logs the error

@@ -17,7 +17,7 @@ type pacer struct {
 }
 
 // admitMove reports whether the handlers have room for a client that connects and joins again.
-func (p pacer) admitMove(movable drain.Conn) (handler string, ok bool) {
+func (p *pacer) admitMove(movable drain.Conn) (handler string, ok bool) {
 	c, ok := movable.(conn)
 	if !ok {
 		return "", true
@@ -26,7 +26,7 @@ func (p pacer) admitMove(movable drain.Conn) (handler string, ok bool) {
 }
 
 // admitRejoin reports whether the handlers have room for a client that the rules since before have outdated.
-func (p pacer) admitRejoin(c conn, before *namespace.Set) bool {
+func (p *pacer) admitRejoin(c conn, before *namespace.Set) bool {
 	s := c.session()
 	if s == nil {
 		return true
@@ -42,7 +42,7 @@ func (p pacer) admitRejoin(c conn, before *namespace.Set) bool {
 
 // cost returns the calls of a client that reconnects. With before, it returns only those of the
 // channels that must join again because their namespace has changed since then.
-func (p pacer) cost(c conn, before *namespace.Set) (cost drain.Cost) {
+func (p *pacer) cost(c conn, before *namespace.Set) (cost drain.Cost) {
 	s, info := c.session(), c.Conn.Info()
 	if s == nil || info.Closing {
 		return cost
@@ -64,14 +64,6 @@ func (p pacer) cost(c conn, before *namespace.Set) (cost drain.Cost) {
 		}
 	}
 	return cost
-}
-
-// refetchDelay spreads the refetches after a restart of the only server. In a fleet, drains and the hub do that.
-func (e *Edge) refetchDelay(now time.Time) time.Duration {
-	if e.deps.Solo == nil {
-		return 0
-	}
-	return e.refetches.Take(now)
 }
 
 // pace returns what limits the moves for the load report, or nil.

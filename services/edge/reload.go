@@ -58,7 +58,7 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 // use puts settings into effect, and adjusts the state that depends on them.
 func (e *Edge) use(s *settings) {
 	e.settings.Store(s)
-	e.hints.SetGroup(s.Group, time.Now())
+	e.balancing.hints.SetGroup(s.Group, time.Now())
 
 	e.node.Share("topics with a history", s.names.HistoryTopics())
 	e.node.Share("supabase", strconv.FormatBool(s.Supabase))
@@ -69,15 +69,15 @@ func (e *Edge) use(s *settings) {
 		}
 	}
 
-	e.memory.SetReplayBytes(cmp.Or(int(s.ReplayBytes), session.DefaultReplayBytes))
+	e.sessions.Budget.SetReplayBytes(cmp.Or(int(s.ReplayBytes), session.DefaultReplayBytes))
 	e.presence.Reloaded(s.PresenceInterval)
-	e.addresses.SetLimit(s.SocketsPerIP, func(yield func(netip.Addr) bool) {
+	e.admission.addresses.SetLimit(s.SocketsPerIP, func(yield func(netip.Addr) bool) {
 		for c := range e.clients.conns {
 			if info := c.Conn.Info(); !info.Closing && !yield(info.Address) {
 				return
 			}
 		}
 	})
-	e.users.SetLimit(s.MaxConnectionsPerUser, e.clients.connsByUser)
+	e.admission.users.SetLimit(s.MaxConnectionsPerUser, e.clients.connsByUser)
 	e.reporter.Changed()
 }

@@ -87,7 +87,7 @@ func (e *Edge) current() *settings { return e.settings.Load() }
 func (e *Edge) followSettings() {
 	e.callout.Follow(func() *callout.Config { return &e.current().callouts })
 	e.drain.Follow(func() *drain.Config { return &e.current().draining })
-	e.refusals.Follow(func() *admit.RefusalThrottle { return &e.current().RefusalThrottle })
+	e.admission.refusals.Follow(func() *admit.RefusalThrottle { return &e.current().RefusalThrottle })
 	e.clients.sockets.Follow(func() *socket.Settings { return e.current().sockets })
 
 	for _, p := range e.clients.mounts {
@@ -102,7 +102,7 @@ func (e *Edge) followSettings() {
 // sessionOptions returns the options for the sessions of a mount.
 func (e *Edge) sessionOptions(c Config, m Mount, names *namespace.Set) protocol.MountOptions {
 	limits := c.sessionLimits(m)
-	limits.AllWaiting = e.waitingBytes()
+	limits.AllWaiting = e.admission.waitingBytes
 	connect := map[admit.Connect]protocol.Connect{admit.ConnectToken: protocol.ConnectToken, admit.ConnectHandler: protocol.ConnectHandler}
 	return protocol.MountOptions{
 		Namespaces: names, Limits: limits, Connect: connect[m.Connect], CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,

@@ -16,7 +16,7 @@ func (e *Edge) serve(ctx context.Context) error {
 		components = append(components, s)
 	}
 	untilRestart := lifecycle.Func(func(ctx context.Context) error {
-		wait.For(ctx, e.restart)
+		wait.For(ctx, e.clients.restart)
 		return nil
 	})
 	err := lifecycle.Run(ctx, append(components, e.drain, untilRestart)...)
@@ -27,7 +27,7 @@ func (e *Edge) serve(ctx context.Context) error {
 			"sessions", len(e.finishing()), "calls", e.callout.Pending())
 	}
 
-	close(e.served)
+	close(e.clients.served)
 	if e.clients.restarting.Load() {
 		<-ctx.Done() // the later steps of the stop need the rest of the edge
 	}
@@ -38,8 +38,8 @@ func (e *Edge) serve(ctx context.Context) error {
 func (e *Edge) disconnectAll() {
 	e.finishDeliveries()
 	e.clients.restarting.Store(true)
-	close(e.restart)
-	<-e.served
+	close(e.clients.restart)
+	<-e.clients.served
 }
 
 // finishDeliveries waits for the backlogs of large topics, whose messages the router has already acknowledged.
@@ -51,16 +51,6 @@ func (e *Edge) finishDeliveries() {
 	delivered := e.hub.AwaitDeliveries(ctx, func(string) bool { return true })
 	if !delivered {
 		e.deps.Telemetry.Log.Warn("disconnecting clients before they have all broadcasts; raise drain-deadline")
-	}
-}
-
-// awaited returns the number of connections for which a drain waits.
-func (e *Edge) awaited() int {
-	select {
-	case <-e.impatient:
-		return 0
-	default:
-		return e.clients.count()
 	}
 }
 

@@ -66,8 +66,8 @@ func (e *Edge) supabasePages(pages *http.ServeMux, s *settings) error {
 		}
 		if needed {
 			api := supabase.Broadcasts{
-				Mount: p.path, MaxBytes: int(m.MaxMessageSize), NextID: e.nextID, Admit: p.authorize, Disconnects: &e.disconnects, Sessions: p.requests,
-				Budget: e.requests, Routed: e.uplink.Ready,
+				Mount: p.path, MaxBytes: int(m.MaxMessageSize), NextID: e.clients.nextID, Admit: p.authorize, Disconnects: &e.admission.disconnects, Sessions: p.requests,
+				Budget: e.admission.requests, Routed: e.uplink.Ready,
 			}
 			api.Handle(pages)
 		}

@@ -29,7 +29,7 @@ func (s suspension) close() {
 // clients that they can concern. The review then closes their connections at its pace.
 func (e *Edge) suspend(missed uplink.Missed) {
 	// A handshake or a join that has no user yet may rest on a decision from before such a disconnect.
-	e.disconnects.Add("", 0, reasonSuspended)
+	e.admission.disconnects.Add("", 0, reasonSuspended)
 	e.directory.MissedKicks()
 
 	watch := e.deps.Telemetry.Loops.Add("suspends clients")

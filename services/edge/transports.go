@@ -41,9 +41,9 @@ func (p *mountServer) newLongPoll(m Mount) httpTransport {
 	p.longPoll = longpoll.New(longpoll.Options{
 		Edge:      cluster.OpaqueID(e.cfg.ID), // part of tokens that clients can read
 		Admit:     p.admit,
-		NextID:    e.nextID,
+		NextID:    e.clients.nextID,
 		Full:      func() bool { return !e.overload.hasRoom() },
-		Addresses: e.addresses,
+		Addresses: &e.admission.addresses,
 		Router:    e.callout.Router,
 		Limits: longpoll.Limits{
 			Window: m.LongPollWindow, OutboxBytes: int(e.cfg.OutboxBytes), BodyBytes: int(m.MaxMessageSize),
