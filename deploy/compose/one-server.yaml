@@ -6,7 +6,7 @@
 #
 #   docker compose -f deploy/compose/one-server.yaml exec skein /skein doctor
 #
-# checks it. It needs Docker with BuildKit. See docs/one-server-operations.md.
+# checks it. It needs Docker with BuildKit. See docs/one-server.md.
 
 services:
   skein:

@@ -137,5 +137,5 @@ func replaceExample(option string) string {
 	case "handler-secret", "handler-secret-file":
 		how = "create a secret with echo whsec_$(openssl rand -base64 32), and give it to your backend"
 	}
-	return "Unless you are only trying Skein, " + how + ". The steps are in docs/rotate-secrets.md#example-keys."
+	return "Unless you are only trying Skein, " + how + ". The steps are in docs/rotate-secrets.md#replace-the-example-keys."
 }

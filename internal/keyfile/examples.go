@@ -22,7 +22,7 @@ var digests = []string{ //nolint:gochecknoglobals // a constant table
 	"369253261ff3f6aa75c68972efd6debda4bf91e1aa8934f661fe6358eb57afdf", // docs/supabase.md
 
 	// The manual has shown these hashes in api_keys.
-	"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae", // docs/one-server-operations.md
+	"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae", // docs/one-server.md
 	"2ffdcebaf8352b8be49a8fe8e80a0e089b3000d8573b5de975c7a801d7d47f63", // docs/one-server.md
 	"8a65c483703778e5c45b8958daa7efd37ecbdd1f991b8ffe474a2f0dc355efdb", // docs/one-server.md
 	"8a65c483703778e5c45b8958daa7efd37ecbdd1f991b8ffe474a2f0dc355efda", // docs/security.md

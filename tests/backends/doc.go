@@ -22,7 +22,7 @@
 //	message ID             the subscription has received a message
 //	ended STATUS TEXT      the subscription has given up
 //
-// With SKEIN_FAILURE_TIMEOUT, each driver follows docs/slow-machines.md.
+// With SKEIN_FAILURE_TIMEOUT, each driver follows docs/troubleshooting.md#slow-machines-and-pauses.
 //
 // For TestPauses, the Go and Node drivers read two more variables. With SKEIN_TIMEOUT, a publish has that many
 // milliseconds and no idempotency key. With SKEIN_ONLY_PUBLISH, they do not subscribe.

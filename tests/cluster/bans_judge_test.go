@@ -160,7 +160,7 @@ func (b *ban) received(e *edgeNode, event string) bool {
 // the same steps at the same times with and without it.
 //
 // After a successful call, no old socket may receive what is published through that router, nor what is published
-// anywhere once the fleet is whole again. The second rule has the one excuse of docs/reference/rare-failures.md: all
+// anywhere once the fleet is whole again. The second rule has the one excuse of docs/reference/delivery-exceptions.md#machines-and-networks: all
 // processes that knew of the call have ended on the other side of a partition.
 type banJudge struct {
 	*divided

@@ -25,7 +25,7 @@ type partitionPlan struct {
 // come and go. Every client must receive each acknowledged message, or load its state after it within the stated time.
 // When the network returns, no cursor from before the partition may recover without the messages of the near side.
 //
-// It accepts no silent loss. It does not draw the two cases of docs/reference/rare-failures.md: an edge of the near
+// It accepts no silent loss. It does not draw the two cases of docs/reference/delivery-exceptions.md#machines-and-networks: an edge of the near
 // side always survives, and no process starts beside routers whose loss looks like a crash.
 func TestPartitionsUnderFaults(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the fleets are small, and thousands of seeds need CPU time

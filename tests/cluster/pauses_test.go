@@ -12,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge"
 )
 
-// The promises of docs/slow-machines.md.
+// The promises of docs/troubleshooting.md#slow-machines-and-pauses.
 const (
 	noticeTime  = 15 * time.Second        // until the clients of an edge learn of a loss
 	plannedWait = 10 * time.Second        // of a planned change for a slow edge

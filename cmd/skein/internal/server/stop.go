@@ -25,7 +25,7 @@ func (p *plan) process() *solo.Process {
 	return &solo.Process{Patience: servePatience, CloseWait: max(p.edge.Wait, devPatience)}
 }
 
-// stopInOrder waits until ctx ends, and then takes the steps of docs/reference/one-server-shutdown.md. All services
+// stopInOrder waits until ctx ends, and then takes the steps of docs/one-server.md#if-a-restart-takes-longer. All services
 // run until it returns, and the router then closes the API.
 func (s *server) stopInOrder(ctx context.Context) error {
 	stopping := context.WithoutCancel(ctx)
