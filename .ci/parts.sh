@@ -276,7 +276,7 @@ part_mistakes() { quietly .ci/mistakes; }
 
 part_fuzz() { quietly .ci/fuzz 30s; }
 
-# The scheduler's random applications keep their seeds, because one in 4,000 is known to fail.
+# The scheduler's random applications keep their seeds, because some are known to miss an aim.
 part_seeds() {
   local packages seed=${SEED:-$((1 + RANDOM * 32768 + RANDOM))}
   packages=$(importers pgregory.net/rapid)
