@@ -28,7 +28,7 @@ type heard struct {
 	total  int // connections of the fleet before the report, so before the edge can have crashed
 }
 
-// step processes a sample. It forgets a missing edge that was not serving, or whose clients
+// step processes a sample. It forgets a missing edge that was not serving, had no clients, or whose clients
 // have connected to other edges, so neither a drain nor a crash delays a rebalance.
 func (s *silence) step(sample Sample) {
 	latest, total := make(map[string]heard, len(sample.Edges)), 0
@@ -46,7 +46,7 @@ func (s *silence) step(sample Sample) {
 		h := s.heard[id]
 		_, reports := latest[id]
 		serving := h.report.GetState() == fleetv1.EdgeState_EDGE_STATE_READY
-		holdsClients := float64(h.total-total) > (1-backShare)*float64(h.count())
+		holdsClients := h.count() > 0 && float64(h.total-total) > (1-backShare)*float64(h.count())
 		if !reports && serving && holdsClients && sample.At.Sub(h.at) < longestSilence {
 			latest[id] = h
 			s.edges = append(s.edges, h.report)

@@ -46,6 +46,25 @@ func TestMovesWaitOnlyForAMissingEdgeThatMayHaveClients(t *testing.T) {
 	}
 }
 
+func TestMovesDoNotWaitForAMissingEdgeThatHadNoClients(t *testing.T) {
+	var s silence
+	idle := &fleetv1.Edge{Id: "idle", State: fleetv1.EdgeState_EDGE_STATE_READY}
+	now := time.Unix(1e9, 0)
+	step := func(clients uint64, others ...*fleetv1.Edge) {
+		busy := &fleetv1.Edge{Id: "busy", State: fleetv1.EdgeState_EDGE_STATE_READY, Connections: clients}
+		now = now.Add(StepInterval)
+		s.step(Sample{At: now, Edges: append(others, busy)})
+	}
+
+	step(60)
+	step(60, idle)
+	step(59) // the idle edge has crashed, and a client of the other one has left
+
+	if len(s.edges) > 0 {
+		t.Errorf("the planner waits for %v, want no edge", s.edges)
+	}
+}
+
 // An operator aborts a rollout because an edge of the new version hangs.
 func TestRolloutWaitsForASilentEdgeOfTheOldGroupOnlyAtItsEnd(t *testing.T) {
 	w := newWorld(1, 1000, 1000, 0, 0)
