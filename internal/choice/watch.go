@@ -31,6 +31,11 @@ func (f Fleet) mayServe(chosen string) bool {
 	return f.Incomplete || slices.ContainsFunc(groups, func(group string) bool { return Includes(chosen, group) })
 }
 
+// MayRunUnheard reports whether a group could have an edge that runs without reporting.
+func (f Fleet) MayRunUnheard(group string) bool {
+	return f.Incomplete || slices.ContainsFunc(f.Silent, func(silent string) bool { return Includes(group, silent) })
+}
+
 // runs reports whether a group is known to have an edge that does not drain.
 func (f Fleet) runs(group string) bool {
 	reports := slices.ContainsFunc(f.Edges, func(e *fleetv1.Edge) bool {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -99,6 +100,23 @@ func TestEitherTheAbortOrTheRemovalWins(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAbortReachesAGroupThatPresenceCannotHear(t *testing.T) {
+	twoGroups(t, 10, flawless, func(o *operator) {
+		o.finishes(o.begin(toGreen, "green", nil), true, "green has 10")
+		o.separate(o.presence[0], o.edgesOf("blue"), false)
+		o.wait(10)
+
+		o.finishes(o.begin("rollout abort --back-to blue", "blue", nil), false, "no client can move to blue")
+		if weights := o.checkEdges(); slices.Min(weights["blue"]) == 1 || slices.Max(weights["green"]) > 1 {
+			o.fail("got the weights %v, want that blue gets the new clients", weights)
+		}
+
+		o.heal()
+		o.wait(30)
+		o.wantOn("blue", 10, 10)
+	})
 }
 
 // Presence hears nothing while no edge runs, which it must not take for a restart that it has missed.

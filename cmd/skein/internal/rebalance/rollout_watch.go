@@ -36,6 +36,7 @@ type watch struct {
 	stalled  time.Time
 	failing  time.Time // since when each snapshot has had a failed verdict
 	unsure   time.Time // since when presence lacks the reports or the overrides that a result needs
+	unseen   time.Time // since when the new group runs, but presence hears no ready edge of it
 }
 
 func newWatch(stored *fleetv1.Overrides, before snapshot) *watch {
@@ -134,7 +135,8 @@ func (w *watch) abort(s snapshot) output.Update {
 		}
 	}
 
-	u.Failure = cmp.Or(u.Failure, w.obstacle(s), w.lacks(unheard, s.at), w.still.check(s, s.of(w.from())))
+	u.Failure = cmp.Or(u.Failure, w.obstacle(s), w.lacks(unheard, s.at), w.lacksTarget(view, s))
+	u.Failure = cmp.Or(u.Failure, w.still.check(s, s.of(w.from())))
 	u.Done = u.Done && !choice.Held(o) || u.Failure != nil
 	return u
 }
@@ -211,6 +213,22 @@ func (w *watch) lacks(problem string, now time.Time) error {
 		return nil
 	}
 	return fmt.Errorf("cannot tell whether %s still has clients, because %s; see: skein doctor", w.from(), problem)
+}
+
+// lacksTarget returns an error if presence has been cut off from the new group for too long.
+func (w *watch) lacksTarget(view rolledView, s snapshot) error {
+	unheard := w.unheardIn(w.to(), s)
+	if view.ready || unheard == "" {
+		w.unseen = time.Time{}
+		return nil
+	}
+
+	w.unseen = cmp.Or(w.unseen, s.at)
+	if s.at.Sub(w.unseen) < choice.LongestAbsence {
+		return nil
+	}
+	return fmt.Errorf("no client can move to %s, because %s. The moves continue when it does; see: skein doctor",
+		w.to(), unheard)
 }
 
 // obstacle returns why the moves will not end by themselves, or nil.

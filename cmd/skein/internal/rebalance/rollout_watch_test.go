@@ -101,6 +101,30 @@ func TestPlainRolloutFailsOnlyIfClientsStayRejected(t *testing.T) {
 	}
 }
 
+func TestAbortFailsIfItsTargetStaysUnheard(t *testing.T) {
+	stored := &fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "green", To: "blue", Abort: true}}
+	look := func(second int64) snapshot {
+		return snapshot{
+			at:      time.Unix(second, 0),
+			edges:   []*fleetv1.Edge{{Id: "g1", Group: "green", State: fleetv1.EdgeState_EDGE_STATE_READY}},
+			unheard: []*fleetv1.UnheardEdge{{Id: "b1", Group: new("blue")}},
+			status:  &fleetv1.Status{Overrides: stored},
+		}
+	}
+
+	w := newWatch(stored, look(0))
+	for second := range int64(60) {
+		if u := w.abort(look(second)); u.Done {
+			t.Fatalf("the abort has ended after %d s with %v, want that it waits for a minute", second, u.Failure)
+		}
+	}
+
+	const want = "b1 runs, but does not report to presence"
+	if u := w.abort(look(60)); !u.Done || u.Failure == nil || !strings.Contains(u.Failure.Error(), want) {
+		t.Errorf("got the end %t with %v, want a failure with %q", u.Done, u.Failure, want)
+	}
+}
+
 // An edge drains for 3 s, so a watch that skips snapshots would take a planned restart for a crash.
 func TestLongIntervalOnlyThinsOutTheOutput(t *testing.T) {
 	var text strings.Builder

@@ -134,14 +134,14 @@ type Change struct {
 	At       time.Time
 }
 
-// Next applies a request to the latest overrides and returns the new version. edges are
-// the current reports. If the request changes nothing, Next returns latest. An error is
-// an [*Error]. The arguments are not changed.
-func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*fleetv1.Edge, by Change) (*fleetv1.Overrides, error) {
+// Next applies a request to the latest overrides and returns the new version. If the request changes nothing, Next
+// returns latest. An error is an [*Error]. The arguments are not changed.
+func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, known choice.Fleet, by Change) (*fleetv1.Overrides, error) {
 	if latest.GetSeq() >= maxSeq {
 		return nil, wrong(Refused, "no further change is possible: the maximum sequence number is reached")
 	}
 
+	edges := known.Edges
 	next := &fleetv1.Overrides{
 		Seq: latest.GetSeq() + 1, Instance: by.Instance, Author: strings.ToValidUTF8(by.Author[:min(len(by.Author), maxAuthor)], ""), Changed: timestamppb.New(by.At),
 		Paused: latest.GetPaused(), Rollout: latest.GetRollout(), Drains: current(latest.GetDrains(), edges),
@@ -149,7 +149,7 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 	}
 
 	chosen := choice.Stored(latest)
-	f := fleet{edges, next}
+	f := fleet{edges, known.MayRunUnheard, next}
 	var err error
 	switch c := req.GetChange().(type) {
 	case *fleetv1.OverrideRequest_Paused:
@@ -229,8 +229,9 @@ func current(drains []*fleetv1.Drain, edges []*fleetv1.Edge) []*fleetv1.Drain {
 
 // fleet contains the edges and the overrides that Next changes.
 type fleet struct {
-	edges     []*fleetv1.Edge
-	overrides *fleetv1.Overrides
+	edges         []*fleetv1.Edge
+	mayRunUnheard func(group string) bool
+	overrides     *fleetv1.Overrides
 }
 
 func (f fleet) drain(id string) error {

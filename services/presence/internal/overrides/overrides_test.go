@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/internal/overrides"
 )
@@ -74,7 +75,7 @@ func TestRejectedRequests(t *testing.T) {
 		"to drained group":      {rollout("blue", "green", 1), drained, overrides.Refused, `no edge in group "green" is ready`},
 		"last number":           {pause(true), &fleetv1.Overrides{Seq: 1 << 53, Instance: "p"}, overrides.Refused, "maximum sequence number"},
 	} {
-		_, err := overrides.Next(c.req, c.latest, fleet, by)
+		_, err := overrides.Next(c.req, c.latest, choice.Fleet{Edges: fleet}, by)
 		var e *overrides.Error
 		if !errors.As(err, &e) || e.Kind != c.kind || !strings.Contains(e.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
@@ -101,7 +102,7 @@ func TestChangesAreCombined(t *testing.T) {
 		{rollout("green", "blue", 9), 6, func(o *fleetv1.Overrides) bool { return o.GetRollout().GetTo() == "blue" }},
 		{pause(false), 7, func(o *fleetv1.Overrides) bool { return !o.GetPaused() && o.GetRollout() != nil }},
 	} {
-		next, err := overrides.Next(step.req, latest, fleet, by)
+		next, err := overrides.Next(step.req, latest, choice.Fleet{Edges: fleet}, by)
 		if err != nil || next.GetSeq() != step.seq || !step.want(next) {
 			t.Fatalf("step %d: got %v, %v", i, next, err)
 		}
@@ -112,7 +113,7 @@ func TestChangesAreCombined(t *testing.T) {
 // The operator can still change the rate of a rollout after the old edges have stopped.
 func TestRolloutOutlivesTheGroupItEmptied(t *testing.T) {
 	latest := &fleetv1.Overrides{Seq: 1, Instance: "p", Rollout: &fleetv1.Rollout{From: "blue", To: "green", Rate: 1}}
-	if next, err := overrides.Next(rollout("blue", "green", 2), latest, []*fleetv1.Edge{edge("b", "green")}, by); err != nil || next.GetRollout().GetRate() != 2 {
+	if next, err := overrides.Next(rollout("blue", "green", 2), latest, choice.Fleet{Edges: []*fleetv1.Edge{edge("b", "green")}}, by); err != nil || next.GetRollout().GetRate() != 2 {
 		t.Errorf("got %v, %v", next, err)
 	}
 }
@@ -127,7 +128,7 @@ func TestOldDrainsAreRemoved(t *testing.T) {
 	same.Incarnation = 7
 	fleet := []*fleetv1.Edge{later, same}
 	drains := func() string {
-		next, err := overrides.Next(pause(true), latest, fleet, by)
+		next, err := overrides.Next(pause(true), latest, choice.Fleet{Edges: fleet}, by)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,7 +153,7 @@ func TestOldDrainsAreRemoved(t *testing.T) {
 // time.
 func TestDrainOfAnEdgeWhoseClockWasCorrected(t *testing.T) {
 	latest := &fleetv1.Overrides{Seq: 1, Instance: "p", Drains: []*fleetv1.Drain{{Edge: "a", Incarnation: 9}}}
-	next, err := overrides.Next(drain("a"), latest, []*fleetv1.Edge{edge("a", "blue"), edge("b", "blue")}, by)
+	next, err := overrides.Next(drain("a"), latest, choice.Fleet{Edges: []*fleetv1.Edge{edge("a", "blue"), edge("b", "blue")}}, by)
 	if err != nil || len(next.GetDrains()) != 1 || next.GetDrains()[0].GetIncarnation() != 1 {
 		t.Errorf("got %v, %v", next, err)
 	}
@@ -231,7 +232,7 @@ func TestNextIsAlwaysValid(t *testing.T) {
 				rollout(groups.Draw(t, "from"), groups.Draw(t, "to"), rapid.Float64().Draw(t, "rate")),
 			}).Draw(t, "change")
 			before := proto.CloneOf(latest)
-			next, err := overrides.Next(req, latest, fleet, by)
+			next, err := overrides.Next(req, latest, choice.Fleet{Edges: fleet}, by)
 			switch {
 			case !proto.Equal(before, latest):
 				t.Fatal("the previous overrides were changed")
@@ -282,7 +283,7 @@ func TestRefusalRecommendsNoRolloutToARetiredGroup(t *testing.T) {
 	var o *fleetv1.Overrides
 	for _, req := range []*fleetv1.OverrideRequest{rollout("blue", "green", 1), retire} {
 		var err error
-		if o, err = overrides.Next(req, o, fleet, by); err != nil {
+		if o, err = overrides.Next(req, o, choice.Fleet{Edges: fleet}, by); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -290,7 +291,7 @@ func TestRefusalRecommendsNoRolloutToARetiredGroup(t *testing.T) {
 	abort, amendment := rollout("green", "blue", 1), rollout("green", "blue", 1)
 	abort.GetRollout().Abort, amendment.Amend = true, true
 	for _, req := range []*fleetv1.OverrideRequest{abort, amendment} {
-		_, err := overrides.Next(req, o, fleet, by)
+		_, err := overrides.Next(req, o, choice.Fleet{Edges: fleet}, by)
 		if err == nil || !strings.Contains(err.Error(), "blue is being removed") || strings.Contains(err.Error(), "--to") {
 			t.Errorf("%v: got %v, want no advice to go back", req, err)
 		}
@@ -313,10 +314,36 @@ func TestAbortStaysOneAtANewRate(t *testing.T) {
 		{rollout("green", "blue", 500), true},
 		{rollout("blue", "green", 1), false},
 	} {
-		next, err := overrides.Next(step.req, latest, fleet, by)
+		next, err := overrides.Next(step.req, latest, choice.Fleet{Edges: fleet}, by)
 		if err != nil || next.GetRollout().GetAbort() != step.abort {
 			t.Fatalf("step %d: got %v and %v, want abort %v", i, next, err, step.abort)
 		}
 		latest = next
+	}
+}
+
+func TestOnlyAnAbortGoesToAGroupThatRunsWithoutReporting(t *testing.T) {
+	green := []*fleetv1.Edge{edge("a", "green")}
+	latest := &fleetv1.Overrides{Seq: 1, Instance: "p", Rollout: &fleetv1.Rollout{From: "blue", To: "green", Rate: 1}}
+
+	for name, c := range map[string]struct {
+		known    choice.Fleet
+		abort    bool
+		accepted bool
+	}{
+		"blue is silent":          {choice.Fleet{Edges: green, Silent: []string{"blue"}}, true, true},
+		"an edge was never heard": {choice.Fleet{Edges: green, Incomplete: true}, true, true},
+		"another group is silent": {choice.Fleet{Edges: green, Silent: []string{"red"}}, true, false},
+		"blue has stopped":        {choice.Fleet{Edges: green}, true, false},
+		"a plain rollout":         {choice.Fleet{Edges: green, Silent: []string{"blue"}}, false, false},
+	} {
+		req := rollout("green", "blue", 1)
+		req.GetRollout().Abort = c.abort
+
+		next, err := overrides.Next(req, latest, c.known, by)
+		accepted := err == nil && choice.Of(next).GetChosen() == "blue"
+		if accepted != c.accepted {
+			t.Errorf("%s: got %v and %v, want that blue is chosen: %t", name, next, err, c.accepted)
+		}
 	}
 }

@@ -143,6 +143,7 @@ func (f fleet) checkGroups(r *fleetv1.Rollout, repeated bool) error {
 	lacksTarget := !r.GetPaused() && !f.known(r.GetTo())
 	switch {
 	case repeated && !lacksTarget: // the emptied edges may have stopped already
+	case r.GetAbort() && f.mayRunUnheard(r.GetTo()): // its edges learn of the abort through the routers
 	case !f.known(r.GetFrom()) && !r.GetAbort(): // an operator also aborts because the new edges have crashed
 		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetFrom())
 	case !f.known(r.GetTo()):

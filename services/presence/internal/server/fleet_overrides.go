@@ -36,8 +36,9 @@ func (b *fleetState) override(req *fleetv1.OverrideRequest, author string) (*fle
 	}
 
 	// A new version vouches for the groups of its rollout, so it must not inherit a doubtful one.
-	latest, _ := b.inEffect(b.attendance.fleet(edges, now), now)
-	next, err := overrides.Next(req, latest, edges, by)
+	known := b.attendance.fleet(edges, now)
+	latest, _ := b.inEffect(known, now)
+	next, err := overrides.Next(req, latest, known, by)
 	if err == nil && next != b.overrides {
 		b.setOverrides(next, now)
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
@@ -150,7 +151,8 @@ func (p *planning) afterDrain(edge string) (*fleetv1.Plan, error) {
 
 	sample, _, _ := p.fleetState.sample(time.Now())
 	request := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Drain{Drain: edge}}
-	if _, err := overrides.Next(request, sample.Overrides, sample.Edges, overrides.Change{}); err != nil {
+	known := choice.Fleet{Edges: sample.Edges}
+	if _, err := overrides.Next(request, sample.Overrides, known, overrides.Change{}); err != nil {
 		return nil, refusal(err)
 	}
 	return planner.AfterDrain(sample, edge), nil
