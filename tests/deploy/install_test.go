@@ -108,7 +108,11 @@ func TestImageContextHasAllSources(t *testing.T) {
 	listed := read(t, filepath.Join(root, "deploy/docker/Dockerfile.dockerignore"))
 	for name := range strings.FieldsSeq(printed(t, "go", "list", "-deps", "./cmd/...")) {
 		path, own := strings.CutPrefix(name, module+"/")
-		if folder, _, _ := strings.Cut(path, "/"); own && !strings.Contains(listed, "\n!"+folder+"\n") {
+		folder, _, _ := strings.Cut(path, "/")
+		if path == "deploy" { // the context has only its source, and the files that it embeds
+			folder = "deploy/deploy.go"
+		}
+		if own && !strings.Contains(listed, "\n!"+folder+"\n") {
 			t.Errorf("Dockerfile.dockerignore excludes %s", path)
 		}
 	}

@@ -144,7 +144,7 @@ func TestUpdateOneServiceInKubernetes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for install, update := range map[string]string{"cat >values.yaml": "echo", "mkdir -p fleet": "sed"} {
+	for install, update := range map[string]string{"cat >values.yaml": "echo 'router", "mkdir -p fleet": "sed"} {
 		dir := t.TempDir()
 		if err := os.Symlink(checkout, filepath.Join(dir, "skein")); err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ export async function readPhoto(db: Database, owner: string, url: string) {
 /** storePhotos accepts only data URLs and the user's stored photos. The SDK would download any other URL. */
 export function storePhotos(db: Database, owner: string, question: Message): Promise<Message> {
   return mapFiles(question, async (file) => {
-    const data = file.url.match(/^data:image\/\w+;base64,(.*)/s)?.[1] ?? "";
+    const data = file.url.match(/^data:image\/\w+;base64,([^]*)/)?.[1] ?? "";
     const bytes = (await readPhoto(db, owner, file.url))?.bytes ?? Buffer.from(data, "base64");
     const type = typeOf(bytes);
     if (bytes.length > maxPhotoBytes) throw new HTTPException(413, { message: photoRule });

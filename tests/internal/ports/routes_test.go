@@ -45,7 +45,7 @@ func routes() map[string][]route {
 			{"GET /debug/pprof/trace?seconds=0.001", overLoopback, []string{`"GET /debug/pprof/trace"`}},
 			{"DELETE /drain", noRoute, nil},
 		},
-		"http": {{"GET /openapi.json", anybody, []string{`"GET /openapi.json"`}}},
+		"http": {{"GET /openapi.json", anybody, []string{`"GET " + openAPIPath`}}},
 		"listen": { // no caller has a token
 			{"GET /readyz", anybody, []string{`"GET /readyz"`}},
 			{"GET /socket/websocket?vsn=2.0.0", nobody, nil},

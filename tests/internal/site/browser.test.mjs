@@ -7,7 +7,7 @@ import path from "node:path";
 import { after, afterEach, test } from "node:test";
 import { Browser, Tab } from "../../phoenixjs/lib/browser.mjs";
 import { eventually } from "../../phoenixjs/lib/wait.mjs";
-import { built, root, serve } from "./server.mjs";
+import { built, isRedirect, root, serve } from "./server.mjs";
 
 const { url, missing } = await serve(built);
 const browser = await new Browser().start();
@@ -131,7 +131,7 @@ for (const [screen, options] of Object.entries(screens)) {
 
       for (const name of [
         "getting-started.html", "concepts.html#how-a-message-is-delivered", "configuration.html#main-options",
-        "security.html#ports", "reference/commands.html#skein-rollout", "clients/js/index.html#jointopic-options",
+        "security.html#ports-and-the-firewall", "reference/commands.html#skein-rollout", "clients/js/index.html#jointopic-options",
       ]) {
         await page.goto(url + name, { waitUntil: "networkidle" });
         await picture(name.split(".")[0].replaceAll("/", "-"));
@@ -162,7 +162,7 @@ test("the first result for a name or a common problem is its own page", () => {
 });
 
 test("the sidebar scrolls to the current page", async () => {
-  const page = await open("reference/webhooks.html", screens.desktop);
+  const page = await open("reference/triggers.html", screens.desktop);
   await eventually("its entry is in view", () => page.locator(".VPSidebar .is-active > .item").evaluate((entry) => {
     const { top, bottom } = entry.getBoundingClientRect();
     return top >= 0 && bottom <= innerHeight;
@@ -184,7 +184,7 @@ test("every page and every table fits on a screen, and every picture loads", asy
   const page = await browser.page(url, { javaScriptEnabled: false });
   const faulty = [];
   const widths = [390, 1024, 1280, 1440];
-  for (const name of readdirSync(built, { recursive: true }).filter((file) => file.endsWith(".html"))) {
+  for (const name of readdirSync(built, { recursive: true }).filter((file) => file.endsWith(".html") && !isRedirect(file))) {
     await page.goto(url + name);
     const loaded = await page.evaluate(() => [...document.images].every(({ naturalWidth }) => naturalWidth > 0));
     if (!loaded) faulty.push(`${name} lacks a picture`);

@@ -29,7 +29,7 @@ function build(t, files) {
     writeFileSync(path.join(folder, name), text);
   }
 
-  const isSource = (file) => !["node_modules", ".build"].includes(path.basename(file));
+  const isSource = (file) => !["node_modules", ".build", "redirects.txt"].includes(path.basename(file));
   cpSync(path.join(root, "site"), path.join(folder, "site"), { recursive: true, filter: isSource });
   symlinkSync(path.join(root, "site/node_modules"), path.join(folder, "site/node_modules"));
   return { folder, ...spawnSync("node", ["site/build.mjs"], { cwd: folder, encoding: "utf8" }) };

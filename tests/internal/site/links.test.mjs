@@ -5,11 +5,11 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import path from "node:path";
 import { test } from "node:test";
 import { links } from "../../../site/repository.mjs";
-import { built, root } from "./server.mjs";
+import { built, isRedirect, root } from "./server.mjs";
 
 const read = (file) => readFileSync(path.join(built, file), "utf8");
 const files = readdirSync(built, { recursive: true });
-const pages = files.filter((file) => file.endsWith(".html") && file !== "404.html");
+const pages = files.filter((file) => file.endsWith(".html") && file !== "404.html" && !isRedirect(file));
 const ids = new Map(pages.map((page) => [page, [...read(page).matchAll(/ id="([^"]+)"/g)].map((match) => match[1])]));
 
 /** works reports whether a link leads to a file of the site with its anchor, or to a file of the repository. */

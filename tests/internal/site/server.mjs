@@ -1,6 +1,7 @@
 // Serves a built site below a path prefix, as a plain web server does.
 
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import path from "node:path";
@@ -33,3 +34,6 @@ export async function serve(folder) {
   server.unref();
   return { url: `http://127.0.0.1:${server.address().port}${prefix}`, missing };
 }
+
+/** isRedirect reports whether a file of the built site only leads to the new address of a page. */
+export const isRedirect = (file) => readFileSync(path.join(built, file), "utf8").includes("<title>Moved</title>");

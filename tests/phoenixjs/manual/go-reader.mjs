@@ -48,7 +48,7 @@ export class Reader {
     for (const file of globSync(path.join(this.#folder, "{*.go,*.yaml,static/*.html}"))) writeFileSync(file, read(file));
 
     // With Skein's versions, the result does not depend on the day, and Go has compiled the libraries already.
-    const libraries = /(?<=^\t)(github.com\/(jackc|golang-jwt)|go.opentelemetry.io)\/\S+ \S+/gm;
+    const libraries = /(?<=^\t)(github.com\/(jackc|golang-jwt|grpc-ecosystem)|go.opentelemetry.io)\/\S+ \S+/gm;
     this.versions = readFileSync(path.join(root, "go.mod"), "utf8").match(libraries);
   }
 
