@@ -42,7 +42,6 @@ import (
 	"google.golang.org/grpc/resolver"
 
 	"github.com/skein-mesh/skein/internal/failure"
-	"github.com/skein-mesh/skein/internal/hostcheck"
 	"github.com/skein-mesh/skein/internal/resolve"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -135,7 +134,7 @@ func New(addresses []string, o Options) (*Client, error) {
 	}
 
 	for _, address := range addresses {
-		exposesKey := o.APIKey != "" && o.TLS == nil && !o.Insecure && !hostcheck.Loopback(address)
+		exposesKey := o.APIKey != "" && o.TLS == nil && !o.Insecure && !loopback(address)
 		if exposesKey {
 			return nil, errors.Join(c.Close(), fmt.Errorf("client: API key without TLS to the remote address %s; set TLS, or set Insecure if you trust the network", address))
 		}
@@ -194,6 +193,17 @@ func onThisMachine(target string) bool {
 	ownName := err == nil && strings.EqualFold(host, name)
 	hasIP := func(a net.Addr) bool { return strings.HasPrefix(a.String(), ip.String()+"/") }
 	return ownName || ip.IsUnspecified() || slices.ContainsFunc(own, hasIP)
+}
+
+// loopback reports whether only this machine can reach an address.
+func loopback(address string) bool {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return false
+	}
+	ip := net.ParseIP(host)
+	loopbackIP := ip != nil && ip.IsLoopback()
+	return host == "localhost" || loopbackIP
 }
 
 // cleanKey removes what a file has around an API key. Its errors never quote the key.

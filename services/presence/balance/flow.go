@@ -202,7 +202,8 @@ func (f *flow) confirm(nodes []*node) {
 
 	for process := range before {
 		if running[process] == nil {
-			f.high, f.low, f.expected, f.suspicion = 0, 0, 0, nil
+			f.high, f.low, f.expected = 0, 0, 0
+			f.suspicion = nil
 		}
 	}
 
@@ -214,7 +215,8 @@ func (f *flow) confirm(nodes []*node) {
 		return running[process].GetUptimeMs() > report.GetUptimeMs()
 	})
 	if len(s.awaited) == 0 {
-		f.effect, f.measured, f.wanted, f.suspicion = ignored, s.measured, s.wanted, nil
+		f.effect, f.measured, f.wanted = ignored, s.measured, s.wanted
+		f.suspicion = nil
 	}
 }
 
