@@ -81,7 +81,7 @@ func (in *interests) announceAll(previous ring.Ring) {
 		hasBaseline := stream.incremental || stream.announcedStep > 0
 		hasRouters := in.fleet.adopted.hash != 0 // only a reset can express a view without routers
 		stream.incremental = hasBaseline && hasRouters
-		stream.announcement.restart()
+		stream.restart()
 	}
 
 	in.announceStep()
@@ -89,7 +89,7 @@ func (in *interests) announceAll(previous ring.Ring) {
 
 // announceTo is announceAll for a new stream.
 func (in *interests) announceTo(stream *routerStream) {
-	stream.announcement.restart()
+	stream.restart()
 	in.announceStep()
 }
 

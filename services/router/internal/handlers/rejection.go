@@ -22,7 +22,7 @@ import (
 // if that is a failure, or if the response cannot have a rejection.
 func asRejection(err error, resp proto.Message) error {
 	var code uint32
-	switch status.Code(err) { //nolint:exhaustive // all other errors are failures
+	switch status.Code(err) {
 	case codes.PermissionDenied:
 		code = http.StatusForbidden
 	case codes.Unauthenticated:
