@@ -60,16 +60,16 @@ var errorTexts = []struct {
 	{
 		"crypto/tls",
 		[]string{"tls: ", "certificate required"},
-		[]string{"internal/tlsfiles", "internal/telemetry", handlers},
+		[]string{"internal/tlsfiles", handlers},
 	},
 	{
 		"crypto/tls",
 		[]string{"bad certificate", "does not look like a TLS handshake"},
-		[]string{"internal/telemetry", handlers},
+		[]string{handlers},
 	},
 	{"crypto/tls", []string{"unknown certificate", "no application protocol"}, []string{handlers}},
-	{"crypto/x509", []string{"x509:"}, []string{"internal/telemetry", "cmd/skein/internal/outbox", handlers}},
-	{"crypto/x509", []string{"unknown authority"}, []string{"internal/telemetry", "internal/redis", handlers}},
+	{"crypto/x509", []string{"x509:"}, []string{"cmd/skein/internal/outbox", handlers}},
+	{"crypto/x509", []string{"unknown authority"}, []string{"internal/redis", handlers}},
 	{
 		"crypto/x509",
 		[]string{
@@ -79,16 +79,13 @@ var errorTexts = []struct {
 		[]string{"internal/redis"},
 	},
 	{"database/sql", []string{"sql: statement is closed", "sql: Rows are closed"}, []string{"client/handler"}},
-	{"internal/poll", []string{"closed network"}, []string{"internal/telemetry"}},
-	{"net", []string{"no such host", "lookup "}, []string{"internal/telemetry", handlers}},
-	{"net/http", []string{"readLoopPeek", "closed idle"}, []string{"internal/telemetry"}},
+	{"net", []string{"no such host", "lookup "}, []string{handlers}},
 	{
 		"net/http", []string{"malformed HTTP", "HTTP response to HTTPS client", "HTTPS server"},
-		[]string{"internal/telemetry", handlers},
+		[]string{handlers},
 	},
-	{"syscall", []string{"connection refused"}, []string{"internal/grpccall", "internal/telemetry", handlers}},
-	{"syscall", []string{"connection reset"}, []string{"internal/telemetry", "services/edge/internal/uplink"}},
-	{"syscall", []string{"broken pipe"}, []string{"internal/telemetry"}},
+	{"syscall", []string{"connection refused"}, []string{"internal/grpccall", handlers}},
+	{"syscall", []string{"connection reset"}, []string{"services/edge/internal/uplink"}},
 	{"syscall", []string{"cannot assign requested address"}, []string{"internal/cluster/serf"}},
 }
 
