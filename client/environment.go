@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/internal/failure"
-	"github.com/skein-mesh/skein/internal/hostcheck"
 )
 
 // FromEnv returns a client for the fleet that these environment variables describe. The command line and
@@ -51,7 +50,7 @@ func FromEnv(adjust ...func(*Options)) (*Client, error) {
 		change(&o)
 	}
 
-	remote := slices.IndexFunc(addresses, func(address string) bool { return !hostcheck.Loopback(address) })
+	remote := slices.IndexFunc(addresses, func(address string) bool { return !loopback(address) })
 	exposesKey := o.APIKey != "" && o.TLS == nil && !o.Insecure && remote >= 0
 	if exposesKey {
 		return nil, fmt.Errorf("client: API key without TLS to the remote address %s; "+
