@@ -36,14 +36,14 @@ type gapDetector struct {
 	hasConfirmedTopics func() bool
 
 	processes map[string]*process       // by router id
-	replaced  map[string]*process       // the earlier processes of routers that have restarted, until the next tick
+	replaced  map[string][]*process     // the earlier processes of routers that have restarted, until the next tick
 	absent    map[ring.Member]time.Time // when routers have last reported these as absent
 }
 
 func newGapDetector(clock *clock, fleet *fleet, hasConfirmedTopics func() bool) *gapDetector {
 	return &gapDetector{
 		clock: clock, fleet: fleet, hasConfirmedTopics: hasConfirmedTopics,
-		processes: map[string]*process{}, replaced: map[string]*process{}, absent: map[ring.Member]time.Time{},
+		processes: map[string]*process{}, replaced: map[string][]*process{}, absent: map[ring.Member]time.Time{},
 	}
 }
 
@@ -148,7 +148,7 @@ func (d *gapDetector) greet(stream *routerStream, accepted bool) {
 // replace records another process of a router. The next tick decides whether the previous one has lost messages.
 func (d *gapDetector) replace(id string, next *process) {
 	if previous := d.processes[id]; previous != nil {
-		d.replaced[id] = previous
+		d.replaced[id] = append(d.replaced[id], previous)
 	}
 	d.processes[id] = next
 }
@@ -265,8 +265,10 @@ func (d *gapDetector) notePortClosed(id string) {
 
 // tick checks the routers that have no stream, and gives up on each that has restarted or is overdue.
 func (d *gapDetector) tick(fx *effects) {
-	for id, p := range d.replaced {
-		d.giveUp(id, p, fx)
+	for id, earlier := range d.replaced {
+		for _, p := range earlier {
+			d.giveUp(id, p, fx)
+		}
 	}
 	clear(d.replaced)
 

@@ -29,6 +29,7 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 		"lag end":              backlogTime,
 		"pause end refuse":     soon,
 		"lag end restart":      time.Second,
+		"end restart again":    time.Second,
 		"dismiss end":          backlogTime,
 		"pause catch-up end":   soon,
 		"lag catch-up end":     soon,
@@ -71,6 +72,7 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 				"time-out":   func() { s.stream.timedOut = true },
 				"greet":      func() { b.greet("b", 1) },
 				"restart":    func() { b.greet("b", 2) },
+				"again":      func() { b.greet("b", 3) },
 				"continue":   func() { s = b.attach("b", both) },
 			}
 			for event := range strings.FieldsSeq(events) {
