@@ -109,7 +109,7 @@ type tally struct {
 	lifetime counters // since the edges started
 	average  counters // the same, per second
 
-	lacksJoiners, lacksOtherPushers bool // an edge does not report that counter
+	lacksJoiners, lacksOtherPushers, lacksStreams bool // an edge does not report that counter
 }
 
 func (t *tally) add(p *process) {
@@ -128,7 +128,7 @@ func (t *tally) add(p *process) {
 
 	if a := p.last.GetActivity(); a == nil || a.RejectedJoiners == nil { // release 0.15.0
 		t.lacksJoiners = t.lacksJoiners || len(a.GetRejectedJoins()) > 0
-		t.lacksOtherPushers = true
+		t.lacksOtherPushers, t.lacksStreams = true, true
 	}
 }
 

@@ -149,7 +149,12 @@ func (j judgement) streams() check {
 // stoppedStreams returns the streams that the old group would not have rejected. Their count has no reasons, so the
 // rejections, which have them, limit it.
 func (j judgement) stoppedStreams() float64 {
-	return min(j.excess(ofStreams), j.excess(ofConnections, ofJoins))
+	stopped, rejections := j.excess(ofStreams), j.excess(ofConnections, ofJoins)
+	if j.source.lacksStreams { // each of the old group's rejections may have stopped a stream
+		usual := j.entry.sum(ofConnections) + j.target.fresh.sum(ofJoins) - rejections
+		stopped = max(stopped-usual, 0)
+	}
+	return min(stopped, rejections)
 }
 
 // stays compares the connections that have ended although their clients have not closed them. In a plain rollout, the

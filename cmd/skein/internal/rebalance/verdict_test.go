@@ -116,6 +116,26 @@ func TestClientsOfAnEarlierVerifyDoNotFailACanary(t *testing.T) {
 	}
 }
 
+func TestStreamsBesideEdgesThatDoNotCountThem(t *testing.T) {
+	for name, c := range map[string]struct {
+		accepted, stopped, rejections uint64
+		failed                        bool
+	}{
+		"the usual streams, and two expired sockets": {20, 10, 30, false},
+		"every stream": {0, 40, 40, true},
+	} {
+		before := &fleetv1.Activity{RejectedSockets: counts("token_expired", 60)}
+		after := &fleetv1.Activity{RejectedSockets: counts("token_expired", 70)}
+		green := &fleetv1.Edge{Opened: 40, Channels: 40, Activity: &fleetv1.Activity{
+			RejectedSockets: counts("token_expired", c.rejections), AcceptedStreams: c.accepted, StoppedStreams: c.stopped,
+		}}
+
+		if v := judgedBeside(before, after, true, &fleetv1.Edge{}, green); v.failed() != c.failed {
+			t.Errorf("%s: got %+v, want failed %v", name, v, c.failed)
+		}
+	}
+}
+
 func TestOneRuleJudgesWhatFollowsTheJoin(t *testing.T) {
 	closes := func(reason string, n uint64) *fleetv1.Activity { return &fleetv1.Activity{Closed: counts(reason, n)} }
 	full := &fleetv1.Activity{RefusedConnections: counts("full", 900)}
