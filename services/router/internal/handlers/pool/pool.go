@@ -114,7 +114,7 @@ func (p *Pool) Send(ctx context.Context, req Request) (_ Response, sent bool, _ 
 	}
 
 	r := l.conn.client.post(ctx, req, l.last)
-	p.release(l.conn, r, ctx.Err() != nil)
+	p.release(l, r, ctx.Err() != nil)
 	return r.response, !r.unsent, r.err
 }
 

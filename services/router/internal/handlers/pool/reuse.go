@@ -67,7 +67,8 @@ func (c *conn) old(now time.Time) bool {
 }
 
 // record applies what the result of a call says about the server.
-func (p *Pool) record(c *conn, r result, abandoned bool, now time.Time) {
+func (p *Pool) record(l lease, r result, abandoned bool, now time.Time) {
+	c := l.conn
 	if r.err == nil {
 		c.stated = r.stated
 		if c.stated > 0 {
@@ -75,7 +76,8 @@ func (p *Pool) record(c *conn, r result, abandoned bool, now time.Time) {
 		}
 
 		// When Gunicorn stops, it ends the connection of its last response, and leaves the others open but unserved.
-		if c.streams == nil && !r.reusable && p.shares {
+		endedByServer := c.streams == nil && !r.reusable && !l.last
+		if endedByServer && p.shares {
 			p.retireReady()
 		}
 		return

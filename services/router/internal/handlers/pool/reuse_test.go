@@ -271,6 +271,20 @@ func TestAnnouncedCloseEndsTheIdleConnections(t *testing.T) {
 	})
 }
 
+func TestRequestedCloseKeepsTheIdleConnections(t *testing.T) {
+	inWorld(t, "http https", func(w *world) {
+		idle, _ := w.answerSilently()
+		result := w.post()
+		server := w.accept()
+		expect(w.t, receive(server).Close, true)
+
+		time.Sleep(second) // virtual time
+		io.WriteString(server, silent)
+		expect(w.t, <-result, okResult)
+		w.answer(idle, w.post())
+	})
+}
+
 func TestRestartDoesNotEndReuse(t *testing.T) {
 	inWorld(t, "http https", func(w *world) {
 		old, _ := w.answerSilently()

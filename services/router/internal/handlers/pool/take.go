@@ -141,14 +141,14 @@ func (p *Pool) grant(l lease) {
 }
 
 // release takes back the connection of a call. abandoned says that the caller has ended it.
-func (p *Pool) release(c *conn, r result, abandoned bool) {
+func (p *Pool) release(l lease, r result, abandoned bool) {
 	p.mu.Lock()
 	defer p.unlock()
 
-	now := time.Now()
+	c, now := l.conn, time.Now()
 	c.calls--
 	c.idleSince = now
-	p.record(c, r, abandoned, now)
+	p.record(l, r, abandoned, now)
 
 	// A failed stream of HTTP/2 leaves its connection open.
 	spent := c.streams == nil && (!r.reusable || p.keepsNoMore(now))
