@@ -64,9 +64,9 @@ type Scheduler struct {
 	decisions []Decision         // those that Decide has yet to return
 
 	open, openBytes int
-	late            int                  // of the open calls
-	lateOf          map[turns.Caller]int // their users; it has no zero counts
-	slow            int                  // retried pushes that are late, or that repeat and have left held
+	late            int            // of the open calls
+	lateOf          map[string]int // by their users, across tenants; it has no zero counts
+	slow            int            // retried pushes that are late, or that repeat and have left held
 
 	// No call is sent or refused because of these.
 	mean     time.Duration // of the latest calls that were answered in time; 0 before the first
@@ -77,7 +77,7 @@ type Scheduler struct {
 
 // New returns a scheduler. seed spreads the times of retries.
 func New(limits Limits, seed uint64) *Scheduler {
-	return &Scheduler{limits: limits, lateOf: map[turns.Caller]int{}, refusals: newRefusals(seed)}
+	return &Scheduler{limits: limits, lateOf: map[string]int{}, refusals: newRefusals(seed)}
 }
 
 // SetLimits replaces the limits. Calls that wait or are open stay.
@@ -143,13 +143,13 @@ func (s *Scheduler) Withdraw(c *Call) bool {
 // broadcasts, and is therefore closed only if its own user has too many.
 func (s *Scheduler) Outlast(c *Call) bool {
 	half := s.half()
-	if s.lateOf[c.Caller] >= half || c.Retried && s.late >= half {
+	if s.lateOf[c.Caller.User] >= half || c.Retried && s.late >= half {
 		return false
 	}
 
 	c.late = true
 	s.late++
-	s.lateOf[c.Caller]++
+	s.lateOf[c.Caller.User]++
 	s.setSlow(c, c.Retried)
 	return true
 }
@@ -194,9 +194,9 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 
 func (s *Scheduler) endLate(c *Call) {
 	s.late--
-	s.lateOf[c.Caller]--
-	if s.lateOf[c.Caller] == 0 {
-		delete(s.lateOf, c.Caller)
+	s.lateOf[c.Caller.User]--
+	if s.lateOf[c.Caller.User] == 0 {
+		delete(s.lateOf, c.Caller.User)
 	}
 }
 
@@ -240,9 +240,10 @@ func (s *Scheduler) begin(now time.Time, c *Call) {
 }
 
 func (s *Scheduler) refuse(now time.Time, c *Call) {
+	lacksPlace := s.queueOf(c) == &s.queue // a held call waits for slow messages, which more places would not mend
 	s.setSlow(c, false)
 	s.refusals.count++
-	if c.Class != turns.Background {
+	if lacksPlace && c.Class != turns.Background {
 		s.refusals.latest = now
 		s.history.current(now).refused++
 	}

@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -37,6 +38,7 @@ func TestWhichPushesStayOpen(t *testing.T) {
 			var late []*Call
 			for i := range c.calls {
 				push := &Call{Caller: user(i % c.users), Retried: c.retried}
+				push.Caller.Tenant = strconv.Itoa(i % 2)
 				s.Submit(now, push)
 				if s.Outlast(push) {
 					late = append(late, push)
@@ -94,6 +96,9 @@ func TestRetriesWaitForHalfOfThePlaces(t *testing.T) {
 	}
 	if refused, _ := s.Decide(latest); len(refused) != 1 || refused[0].RetryAfter == 0 {
 		t.Errorf("got %v, want a refusal of the last retry", refused)
+	}
+	if state := s.State(latest); state.Saturated || state.Refused != 1 {
+		t.Errorf("got %+v, want a refusal without saturation, because a place is free", state)
 	}
 }
 
