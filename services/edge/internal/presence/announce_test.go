@@ -20,6 +20,8 @@ type mirror struct {
 	work   *int
 }
 
+func (*mirror) progress() (sent, taken uint64) { return 0, 0 }
+
 func (m *mirror) send(s *meshv1.TrackStep) {
 	*m.work += len(s.GetOccupancies().GetItems())
 	c := s.GetChange()

@@ -18,6 +18,8 @@ const stepPresences = 200
 // port sends messages to one presence instance. It must not block.
 type port interface {
 	send(s *meshv1.TrackStep)
+	// progress returns the number of steps so far, and of those that the instance has acknowledged.
+	progress() (sent, taken uint64)
 }
 
 // core makes all decisions; see the package documentation. It is not safe for concurrent
@@ -211,6 +213,9 @@ func (c *core) sendChange(t *topic, change *meshv1.TrackChange) {
 	}
 	change.Topic = t.name
 	p.send(&meshv1.TrackStep{Step: &meshv1.TrackStep_Change{Change: change}})
+	if change.GetWatch() != 0 {
+		t.watchStep, _ = p.progress()
+	}
 }
 
 // requestState adds a request for the presences of other edges to a change.

@@ -13,7 +13,12 @@ import (
 )
 
 // notes is a port that records messages in short form.
-type notes struct{ sent []string }
+type notes struct {
+	sent  []string
+	taken uint64
+}
+
+func (n *notes) progress() (sent, taken uint64) { return uint64(len(n.sent)), n.taken }
 
 func (n *notes) send(s *meshv1.TrackStep) {
 	switch s := s.GetStep().(type) {
@@ -41,6 +46,27 @@ type nowhere struct{ _ byte }
 
 // Push implements [session.Watcher].
 func (*nowhere) Push(string, []byte) {}
+
+func TestAChannelWaitsWhileItsRequestIsOnItsWay(t *testing.T) {
+	for name, end := range map[string]func(*core, *notes){
+		"the owner has no list yet": func(_ *core, p *notes) { p.taken, _ = p.progress() },
+		"the stream breaks":         func(c *core, p *notes) { c.detach("p", p) },
+	} {
+		now, c, p := time.Unix(1_700_000_000, 0), newCore(Default("a", 1)), &notes{}
+		c.attach("p", p)
+		c.adopt(ring.New(ring.Member{ID: "p", Incarnation: 1}))
+		c.enter("room", &nowhere{}, 10, nil, now)
+
+		_, later, sends := c.next(now.Add(time.Second))
+		if sends {
+			t.Errorf("%s: the channel gets a list before the owner has its request", name)
+		}
+		end(c, p)
+		if update, _, _ := c.next(later); len(update.newcomers) != 1 {
+			t.Errorf("%s: got %+v, want the list of this edge", name, update)
+		}
+	}
+}
 
 func TestMessagesToOwner(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)

@@ -11,7 +11,7 @@
 // # Events
 //
 // A new channel receives a presence_state when the owner has sent its list, or after
-// [Config.StateWait]. Changes are broadcast as presence_diff: the first change
+// [Config.StateWait], unless the request is still on its way. Changes are broadcast as presence_diff: the first change
 // immediately, later changes together after [Config.Interval]. A user who joins and
 // leaves within this interval is omitted, unless a client already received the user in a
 // presence_state.

@@ -71,6 +71,8 @@ type wire struct {
 	since       time.Time // of the oldest message
 }
 
+func (*wire) progress() (sent, taken uint64) { return 0, 0 }
+
 func (w *wire) send(s *meshv1.TrackStep) { w.mark(); w.up = append(w.up, s) }
 
 // Send implements [store.Port].

@@ -95,6 +95,9 @@ func (s *stream) send(step *meshv1.TrackStep) {
 	s.out.Add(step)
 }
 
+// progress implements port.
+func (s *stream) progress() (sent, taken uint64) { return s.pushed, s.taken }
+
 func (s *stream) pack(steps []*meshv1.TrackStep) *meshv1.TrackRequest {
 	s.packed += uint64(len(steps))
 	m := &meshv1.TrackRequest{Seq: s.packed}

@@ -17,6 +17,8 @@ import (
 // occupancyLog is an instance that notes the name, presence, wait and last event of each report.
 type occupancyLog struct{ lines []string }
 
+func (*occupancyLog) progress() (sent, taken uint64) { return 0, 0 }
+
 func (l *occupancyLog) send(step *meshv1.TrackStep) {
 	for _, m := range step.GetOccupancies().GetItems() {
 		l.lines = append(l.lines, fmt.Sprint(m.GetName(), " ", m.GetPresent(), m.GetWaitMs(), m.GetLast().GetTimeMs()))

@@ -98,6 +98,21 @@ func (c *core) takeDiff(t *topic, u *meshv1.TrackUpdate) {
 	}
 }
 
+// extendWait postpones the timeout of a topic whose request is still on its way. Work at either end can delay it, and
+// an owner that is silent loses its stream.
+func (c *core) extendWait(t *topic, now time.Time) {
+	expires := !t.synced && !now.Before(t.stateDeadline)
+	if !expires {
+		return
+	}
+
+	if p := c.portOf(t); p != nil {
+		if _, taken := p.progress(); taken < t.watchStep {
+			t.stateDeadline = now.Add(c.cfg.StateWait)
+		}
+	}
+}
+
 // converged reports whether new channels can receive a state: the owner has sent its list,
 // there is no owner, or the timeout has passed.
 func (c *core) converged(t *topic, now time.Time) bool {

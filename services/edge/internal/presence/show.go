@@ -80,6 +80,7 @@ func (c *core) next(now time.Time) (s topicUpdate, later time.Time, ok bool) {
 // show returns the pending updates of a topic.
 func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 	t.endOverflow(now)
+	c.extendWait(t, now)
 	c.counted.note(t)
 	s = topicUpdate{topic: t.name, counts: t.counts, total: t.total()}
 

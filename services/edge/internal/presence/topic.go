@@ -24,6 +24,7 @@ type topic struct {
 	// State of the owner.
 	announced uint64                 // number of the latest [announcement] that has reached the topic
 	watch     uint64                 // number of the request; updates with another number are outdated
+	watchStep uint64                 // its number among the steps of its stream
 	synced    bool                   // the owner has sent its list
 	incoming  []*presencev1.Presence // incomplete state
 	receiving bool                   // incoming is not complete yet

@@ -30,7 +30,7 @@ type Config struct {
 	ID          string        // edge id
 	Incarnation uint64        // of this process of the edge
 	Interval    time.Duration // minimum time between two diffs of a topic
-	StateWait   time.Duration // maximum wait of a new channel for the owner's list
+	StateWait   time.Duration // wait of a new channel for the owner's list; see [core.extendWait]
 	QueueBytes  int           // maximum memory of the queue for one presence instance, beside one announcement
 }
 
