@@ -247,6 +247,18 @@ func TestMovingPresenceIsReplacedInOneUpdate(t *testing.T) {
 	a.receives()
 }
 
+func TestLastClientsOfAStoppedEdgeSeeEachOther(t *testing.T) {
+	w, e := newWorld(t, 2)
+	old, next := e[0], e[1]
+	old.reports(watch(1, "a1:ann", "a2:bob"))
+	old.reports(&meshv1.TrackChange{Moving: []string{"a1", "a2"}, Unwatch: true})
+	old.detach()
+	w.pass(store.TickInterval)
+
+	next.reports(watch(1, "b1:ann"))
+	next.receives("state +a2:bob")
+}
+
 func TestMovingPresenceEnds(t *testing.T) {
 	w, e := newWorld(t, 2)
 	a, b := e[0], e[1]

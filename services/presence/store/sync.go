@@ -8,11 +8,11 @@ import (
 )
 
 // begin starts a topic with its first edge or backend. It is synced immediately if all
-// edges have reported everything.
+// edges have reported everything. A topic whose clients are all moving only continues.
 func (l *Store) begin(t *topic, now time.Time) {
 	l.openSites(t)
 	all := l.agreed && !now.Before(l.fresh)
-	if t.synced && all {
+	if t.synced && (all || t.hasMoving()) {
 		return
 	}
 

@@ -191,6 +191,16 @@ func (l *Store) keepMoving(t *topic, r *entry, now time.Time) bool {
 	return true
 }
 
+// hasMoving reports whether the topic holds the presence of a moving client.
+func (t *topic) hasMoving() bool {
+	for _, r := range t.refs {
+		if r.edge == nil {
+			return true
+		}
+	}
+	return false
+}
+
 // movingOf returns the held presence with a key, or nil. It is the only one with that key, because the next one
 // replaces it.
 func (t *topic) movingOf(key string) *entry {
