@@ -56,9 +56,10 @@ var (
 		{"a key is replaced, and all tokens expire", true, (*testbed).replaceKey, nil},
 		{"commands", true, (*testbed).runCommands, nil},
 		{"an edge drains", true, (*testbed).drainEdge, []string{sawDisconnect}},
+		// Soon after an edge's crash, it would also cause a round of refetches, which two happenings would share.
+		{"a router crashes", false, (*testbed).crashRouter, afterLosses},
 		{"an edge crashes", false, (*testbed).crashEdge, []string{sawDisconnect, sawRefusal, sawFalseLeave}},
 		{"a presence instance crashes", false, (*testbed).crashPresence, []string{sawFalseLeave}},
-		{"a router crashes", false, (*testbed).crashRouter, afterLosses},
 		{"a router's machine vanishes", false, (*testbed).loseMachine, afterLosses},
 	}
 	withAStore = []happening{
