@@ -112,7 +112,7 @@ func (k keyring) do(r keyRequest) error {
 
 // overtaken fails if this member has a key that the rotation does not know. A member thus only moves from a key to
 // one that was made later, and a delayed step cannot return it to a key that another rotation removes. Without
-// known keys, as in a check, a removal or a request of 0.9, it never fails.
+// known keys, as in a check or a removal, it never fails.
 func (k keyring) overtaken(known []string) error {
 	for _, id := range k.ids() {
 		if len(known) > 0 && !slices.Contains(known, id) {

@@ -72,7 +72,6 @@ func TestLateStepsOfAnOvertakenRotationAreRefused(t *testing.T) {
 				}
 			}
 		}
-		// A member of 0.9 sends no known keys.
 		for _, step := range steps(first) {
 			if err := k.do(step); err != nil {
 				t.Errorf("%s without known keys: %v", step.Step, err)

@@ -43,7 +43,7 @@
 //   - A ramp starts low and doubles every second, because an idle handler's last known capacity
 //     may be far from the present one, and a moved client needs up to a second to arrive.
 //   - The edge's share of the capacity, scaled by the length of the queue: above the share while the
-//     queue is empty, so that routers can find more capacity, and zero at [maxWait].
+//     queue is empty, because the reported capacity is only an estimate, and zero at [maxWait].
 //
 // docs/decisions/0036-moves-follow-the-handlers.md has the reasons.
 package drain

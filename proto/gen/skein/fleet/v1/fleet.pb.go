@@ -281,7 +281,7 @@ type Edge struct {
 	// Pace says what limits the moves of the edge; unset if nothing is known.
 	Pace *Pace `protobuf:"bytes,32,opt,name=pace,proto3" json:"pace,omitempty"`
 	// Rebalancing is true if a rebalance was running at the last hint, even if that hint has
-	// expired. It is unset before the first hint, and if the edge or the planner is older than 0.10.
+	// expired. It is unset before the first hint.
 	Rebalancing *bool `protobuf:"varint,33,opt,name=rebalancing,proto3,oneof" json:"rebalancing,omitempty"`
 	// OpenedForRejection is the part of opened that only tells rejected clients the reason, as
 	// explain_rejections does.
