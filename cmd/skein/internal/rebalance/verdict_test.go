@@ -121,7 +121,7 @@ func TestStreamsBesideEdgesThatDoNotCountThem(t *testing.T) {
 		accepted, stopped, rejections uint64
 		failed                        bool
 	}{
-		"the usual streams, and two expired sockets": {20, 10, 30, false},
+		"the usual streams, and three expired sockets": {12, 12, 42, false},
 		"every stream": {0, 40, 40, true},
 	} {
 		before := &fleetv1.Activity{RejectedSockets: counts("token_expired", 60)}
