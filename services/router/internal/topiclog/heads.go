@@ -1,6 +1,7 @@
 package topiclog
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -12,12 +13,17 @@ import (
 // This keeps the position of a quiet topic from expiring.
 const refreshTime = time.Hour
 
+// maxPostponed is the number of postponed topics in a group above which the whole group is outdated. With a million
+// topics, that takes no more reads.
+const maxPostponed = 4096
+
 // scope selects topics of a group. Each scope includes the lower ones.
 type scope uint8
 
 const (
-	noTopics    scope = iota
-	movedTopics       // those that another router owned in the previous view
+	noTopics        scope = iota
+	postponedTopics       // those in heads.postponed
+	movedTopics           // also those that another router owned in the previous view
 	allTopics
 )
 
@@ -30,7 +36,8 @@ type heads struct {
 	config *Config
 	// outdated has the topics of each group whose subscribers may not know the head. Only announce lowers a scope.
 	outdated  [ring.Groups]scope
-	lastGroup int // the group that announce visited last
+	postponed [ring.Groups]map[string]bool // topics that were joined while the log was saturated
+	lastGroup int                          // the group that announce visited last
 
 	nextRefresh int       // the group that refresh outdates next
 	refreshed   time.Time // when it outdated the previous one
@@ -60,6 +67,20 @@ func (h *heads) outdate(group int) {
 // outdateTopic schedules one for a topic, and with it for the others of its scope and group.
 func (h *heads) outdateTopic(topic string) {
 	h.extend(ring.Group(topic), h.scopeOf(topic))
+	h.config.Wake()
+}
+
+// postpone schedules one for a topic alone. Reading the heads of a large group would saturate the log again, so that
+// a few joins in each second would keep it saturated.
+func (h *heads) postpone(topic string) {
+	group := ring.Group(topic)
+	if len(h.postponed[group]) >= maxPostponed {
+		h.outdate(group)
+		return
+	}
+
+	set(&h.postponed[group], topic, true)
+	h.extend(group, postponedTopics)
 	h.config.Wake()
 }
 
@@ -103,23 +124,26 @@ func (h *heads) refresh(now time.Time) {
 func (h *heads) announce(log Log, budget *stepwise.Budget) bool {
 	var topics []string
 	var due scope
+	var postponed map[string]bool
 	for i := 0; i < ring.Groups && len(topics) == 0; i++ {
 		h.lastGroup = (h.lastGroup + 1) % ring.Groups
-		if h.outdated[h.lastGroup] != noTopics {
+		due, postponed = h.outdated[h.lastGroup], h.postponed[h.lastGroup]
+		h.outdated[h.lastGroup], h.postponed[h.lastGroup] = noTopics, nil
+		if due == postponedTopics {
+			topics = slices.Collect(maps.Keys(postponed))
+		} else if due != noTopics {
 			topics = h.config.Subscribers.Topics(h.lastGroup)
-			due = h.outdated[h.lastGroup]
-			h.outdated[h.lastGroup] = noTopics
 		}
 	}
 
 	for _, topic := range topics {
 		budget.Spend(stepwise.Look)
 		limits := h.config.limits(topic)
-		inScope := limits != nil && h.config.Owners.Owns(topic) && h.scopeOf(topic) <= due
+		inScope := limits != nil && h.config.Owners.Owns(topic) && (postponed[topic] || h.scopeOf(topic) <= due)
 		switch {
 		case !inScope:
 		case !log.Ready(topic):
-			h.extend(h.lastGroup, due)
+			h.extend(h.lastGroup, max(due, h.scopeOf(topic)))
 		default:
 			budget.Spend(stepwise.Change)
 			if at, returned := log.Head(topic, *limits); returned {

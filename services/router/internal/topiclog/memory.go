@@ -337,7 +337,7 @@ func (*memory) AppendsForOthers() bool { return false }
 
 // Tick implements [Log]. It visits each group once in trimTime, which spreads the work, and also the refetches that
 // renewals cause.
-func (m *memory) Tick(now time.Time) {
+func (m *memory) Tick(now time.Time) (more bool) {
 	const interval = trimTime / ring.Groups
 	if now.Sub(m.trimmed) > trimTime {
 		m.trimmed = now.Add(-trimTime)
@@ -355,6 +355,7 @@ func (m *memory) Tick(now time.Time) {
 	})
 
 	m.evict(now)
+	return m.untrimmed.Pending()
 }
 
 // trim renews k if that is due, and removes what has expired. It returns its work.

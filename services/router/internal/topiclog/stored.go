@@ -27,9 +27,14 @@ type stored struct {
 	groups    [ring.Groups]map[string]*topicWork // only the topics with unfinished work
 	headReads atomic.Int64                       // reads of heads that are in progress, in all groups
 
+	// writing has the part of groups with an append, a gap or an unreported failure. During an outage, groups can have
+	// a failed read for every topic with subscribers, which is too much to search.
+	writing [ring.Groups]map[string]*topicWork
+
 	// Only Tick uses these fields.
 	lastRound    time.Time // when it last retried what has failed
 	retriedGroup int       // the group at which the retries of head reads stopped
+	retryPaused  bool      // they stopped because the step was full
 	reread       time.Time // when all heads were last outdated because other routers may append
 	generation   uint64    // the store's generation, which changes when heads may have changed without an append
 }
@@ -86,6 +91,9 @@ func (s *stored) open(topic string, limits namespace.History) *topicWork {
 func (s *stored) forgetIfDone(work *topicWork) {
 	appendsDone := !work.mayStillAppend() && !work.uncertain && work.gaps == 0
 	readsDone := work.headRequests == 0 && !work.headFailed
+	if appendsDone {
+		delete(s.writing[work.group], work.topic)
+	}
 	if appendsDone && readsDone {
 		delete(s.groups[work.group], work.topic)
 	}
@@ -151,8 +159,9 @@ func (s *stored) Reassign() {
 	})
 }
 
+// each visits the work in writing.
 func (s *stored) each(do func(*topicWork)) {
-	for _, topics := range &s.groups {
+	for _, topics := range &s.writing {
 		for _, work := range topics {
 			do(work)
 		}
@@ -160,15 +169,22 @@ func (s *stored) each(do func(*topicWork)) {
 }
 
 // Tick implements [Log].
-func (s *stored) Tick(now time.Time) {
+func (s *stored) Tick(now time.Time) (more bool) {
 	if generation := s.config.Store.Generation(); generation != s.generation {
 		s.generation = generation
 		s.heads.outdateAll()
 	}
 
-	if now.Sub(s.lastRound) < roundInterval {
-		return
+	if now.Sub(s.lastRound) >= roundInterval {
+		s.round(now)
+	} else if s.retryPaused {
+		s.retryHeadReads()
 	}
+	return s.retryPaused
+}
+
+// round retries what has failed, and looks for the appends of other routers.
+func (s *stored) round(now time.Time) {
 	s.lastRound = now
 
 	s.each(func(work *topicWork) {

@@ -78,6 +78,7 @@ func (s *stored) begin(work *topicWork, b *batch) {
 	}
 
 	work.appending = true
+	set(&s.writing[work.group], work.topic, work)
 	work.batch = b
 	done := s.afterAppend(work, func(results []history.Appended, err error) {
 		s.appended(work, b.requests, results, err)
@@ -217,6 +218,7 @@ func (s *stored) appendGap(work *topicWork) {
 	keepNothing.Size = 0
 
 	work.appending = true
+	set(&s.writing[work.group], work.topic, work)
 	gap := []*meshv1.Publish{{Broadcast: &meshv1.Broadcast{Topic: work.topic}}}
 	done := s.afterAppend(work, func(results []history.Appended, err error) {
 		if err != nil { // Tick repeats it, and the store reports its problem

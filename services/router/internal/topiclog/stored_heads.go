@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/namespace"
+	"github.com/skein-mesh/skein/internal/stepwise"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -86,10 +87,17 @@ func (s *stored) readHead(work *topicWork) {
 // retryHeadReads reads the heads that a failure has left unknown. The topics of a dead Redis shard keep failing, so
 // retries use only half of maxHeadReads, and each round continues with the next group.
 func (s *stored) retryHeadReads() {
+	budget := stepwise.Step
 	for range ring.Groups {
+		s.retryPaused = !budget.Left()
+		if s.retryPaused {
+			return
+		}
+
 		s.retriedGroup = (s.retriedGroup + 1) % ring.Groups
 		for _, work := range s.groups[s.retriedGroup] {
 			if work.headFailed && !s.headIsAwaited(work.topic) {
+				budget.Spend(stepwise.Change)
 				work.headFailed = false
 				s.forgetIfDone(work)
 			}
