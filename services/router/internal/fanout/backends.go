@@ -1,6 +1,7 @@
 package fanout
 
 import (
+	"container/list"
 	"maps"
 	"slices"
 
@@ -40,6 +41,9 @@ type Subscription struct {
 	filter Filter
 	sink   Sink
 	gate   *Gate // of the sink
+
+	seq   uint64        // the change that peers must acknowledge
+	place *list.Element // in Backends.waiting; nil once it is established
 }
 
 // Backends has the subscriptions at this router, and copies their filters to all peers.
@@ -53,9 +57,9 @@ type Backends struct {
 
 	members *ownership.Members
 	peers   publish.Peers
-	seq     uint64                   // of the last change
-	acked   map[string]uint64        // the last change that each link has acknowledged
-	waiting map[*Subscription]uint64 // not established, with the change that peers must acknowledge
+	seq     uint64            // of the last change
+	acked   map[string]uint64 // the last change that each link has acknowledged
+	waiting list.List         // the subscriptions that are not established, by ascending seq
 
 	processes map[string]process // the other routers
 	unproved  map[string]uint64  // the cut that each leaving router has yet to pass on
@@ -65,7 +69,7 @@ type Backends struct {
 func NewBackends(m *ownership.Members, o *ownership.Owners, p publish.Peers) *Backends {
 	return &Backends{
 		Cuts: newCuts(m, o, p), members: m, peers: p,
-		seq: 1, acked: map[string]uint64{}, waiting: map[*Subscription]uint64{},
+		seq: 1, acked: map[string]uint64{},
 		processes: map[string]process{}, unproved: map[string]uint64{},
 	}
 }
@@ -119,13 +123,15 @@ func (bs *Backends) Subscribe(f Filter, sink Sink) *Subscription {
 		topics, prefixes := f.names()
 		bs.change(&meshv1.Subscriptions{Topics: topics, Prefixes: prefixes})
 	}
-	bs.waiting[s] = bs.seq
+	s.seq, s.place = bs.seq, bs.waiting.PushBack(s)
 	return s
 }
 
 // Unsubscribe removes a subscription.
 func (bs *Backends) Unsubscribe(s *Subscription) {
-	delete(bs.waiting, s)
+	if s.place != nil {
+		bs.waiting.Remove(s.place)
+	}
 	s.gate.forget()
 
 	last := bs.remove(s.filter, s)
@@ -185,7 +191,7 @@ func (bs *Backends) Acknowledged(id string, seq uint64, served bool) {
 //
 // A suspect counts as reachable once it has a link, because its acknowledgement is the last thing that interrupts.
 func (bs *Backends) Establish() {
-	if len(bs.waiting) == 0 || bs.members.Self() == ownership.StateJoining {
+	if bs.waiting.Len() == 0 || bs.members.Self() == ownership.StateJoining {
 		return
 	}
 
@@ -201,11 +207,15 @@ func (bs *Backends) Establish() {
 		known = min(known, bs.acked[id])
 	}
 
-	for s, seq := range bs.waiting {
-		if seq <= known {
-			delete(bs.waiting, s)
-			s.sink.Established()
+	for bs.waiting.Len() > 0 {
+		s, _ := bs.waiting.Front().Value.(*Subscription)
+		if s.seq > known {
+			return
 		}
+
+		bs.waiting.Remove(s.place)
+		s.place = nil
+		s.sink.Established()
 	}
 }
 
@@ -221,7 +231,7 @@ func (bs *Backends) Interrupt() {
 // subscriptions, except for those that name a topic whose log has these messages.
 func (bs *Backends) Doubt(logged func(topic string) bool, cause string) {
 	interrupt := func(_ Filter, s *Subscription) {
-		if _, waits := bs.waiting[s]; !waits {
+		if s.place == nil {
 			s.sink.InterruptedBy(cause)
 		}
 	}
@@ -247,7 +257,7 @@ func reportPossibleLoss(
 }
 
 func (bs *Backends) interrupt(_ Filter, s *Subscription) {
-	if _, waits := bs.waiting[s]; !waits {
+	if s.place == nil {
 		s.sink.Interrupted()
 	}
 }

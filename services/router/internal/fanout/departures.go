@@ -61,7 +61,7 @@ func (bs *Backends) meet(id string) {
 }
 
 func (bs *Backends) requestProof(id string) {
-	anyEstablished := bs.size > len(bs.waiting)
+	anyEstablished := bs.size > bs.waiting.Len()
 	if !anyEstablished {
 		return
 	}

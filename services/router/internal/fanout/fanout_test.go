@@ -2,6 +2,7 @@ package fanout
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -146,6 +147,52 @@ func TestPeerThatWasReadyWithoutTheFiltersInterruptsSubscriptions(t *testing.T) 
 		backends.Acknowledged("peer", 3, tc.served)
 		if sink.String() != tc.want {
 			t.Errorf("%s: got %q, want %q", name, &sink, tc.want)
+		}
+	}
+}
+
+// numbered is a sink that adds its number to a list when it is established.
+type numbered struct {
+	recorder
+
+	number int
+	list   *[]int
+}
+
+func (n *numbered) Established() { *n.list = append(*n.list, n.number) }
+
+// Each commit calls Establish, so it must take the subscriptions from a queue, and not search all that wait.
+func TestSubscriptionsAreEstablishedInTheirOrder(t *testing.T) {
+	for _, size := range []int{100, 3000} {
+		backends := newAudience(publish.Peers{"peer": {Link: &recorder{}, Edges: publish.EdgesOf(&meshv1.AttachedEdges{})}}).Backends
+		backends.members.Set([]*meshv1.Member{
+			{Id: "self", Role: meshv1.Role_ROLE_ROUTER, State: meshv1.State_STATE_READY},
+			{Id: "peer", Role: meshv1.Role_ROLE_ROUTER, State: meshv1.State_STATE_READY},
+		})
+
+		var got, want []int
+		var half uint64
+		for i := range size {
+			s := backends.Subscribe(Filter{Name: fmt.Sprint(i)}, &numbered{number: i, list: &got})
+			if i%10 == 0 {
+				backends.Unsubscribe(s)
+			} else {
+				want = append(want, i)
+			}
+			if i < size/2 {
+				half = backends.seq
+			}
+		}
+
+		for _, step := range []struct {
+			acked uint64
+			want  []int
+		}{{0, nil}, {half, want[:len(want)/2]}, {backends.seq, want}} {
+			backends.Acknowledged("peer", step.acked, false)
+			backends.Establish()
+			if !slices.Equal(got, step.want) {
+				t.Fatalf("after change %d: got %v, want %v", step.acked, got, step.want)
+			}
 		}
 	}
 }
