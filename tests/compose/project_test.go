@@ -86,6 +86,7 @@ func TestProject(t *testing.T) {
 		{"a good green stays", deployGoodGreen},
 		{"both keys are rotated", rotateKeys},
 		{"a clone deploys", deployFromClone},
+		{"a clone with new secrets changes nothing", replaceWithNewSecrets},
 	} {
 		t.Run(step.name, func(t *testing.T) { step.run(t, m) })
 	}
@@ -216,6 +217,13 @@ func deployFromClone(t *testing.T, m *machine) {
 	if changed := m.run(t, "git status --porcelain"); changed != "" {
 		t.Errorf("the deployment has changed the repository:\n%s", changed)
 	}
+}
+
+func replaceWithNewSecrets(t *testing.T, m *machine) {
+	before := m.inventory(t)
+	m.run(t, "git clone --quiet . ../other-clone; command skein init ../other-clone")
+	m.wantFailure(t, "../other-clone/skein/replace edge", "lacks the newest key")
+	wantReplaced(t, before, m.inventory(t))
 }
 
 func TestDeployReachesEdgesThatRequireTheProxyProtocol(t *testing.T) {

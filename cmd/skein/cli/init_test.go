@@ -123,7 +123,7 @@ func TestInitCreatesTheSecretsThatTheRulesNeed(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	const want = "Created these secrets: secrets/api/a/key, secrets/verify/token.\n"
+	const want = "Created these secrets: secrets/api/a/key, secrets/tokens/verify.pub, secrets/verify/token.\n"
 	if got := mustRun(t, "init", "."); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -132,6 +132,152 @@ func TestInitCreatesTheSecretsThatTheRulesNeed(t *testing.T) {
 	config.Keys, config.Issuer, config.Audience = []string{"secrets/tokens/verify.pub"}, "shop", []string{"app"}
 	if _, err := token.Check(t.Context(), config, strings.TrimSpace(filesHere(t)["secrets/verify/token"])); err != nil {
 		t.Errorf("edges would reject the token of verify: %v", err)
+	}
+}
+
+func removeAll(t *testing.T, name string) {
+	t.Helper()
+	if err := os.RemoveAll(name); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestInitRecreatesTheKeyOfVerify(t *testing.T) {
+	t.Chdir(t.TempDir())
+	mustRun(t, "init", ".")
+	saveFiles(t, map[string]string{"secrets/verify/token": "mine"})
+	removeAll(t, "secrets/tokens/verify.pub")
+	mustRun(t, "init", ".")
+
+	config, files := token.Default(), filesHere(t)
+	config.Keys = []string{"secrets/tokens/verify.pub"}
+	if _, err := token.Check(t.Context(), config, strings.TrimSpace(files["secrets/verify/token"])); err != nil {
+		t.Errorf("edges would reject the token of verify: %v", err)
+	}
+	if got := files["secrets/verify/token.old"]; got != "mine" {
+		t.Errorf("got %q, want a copy of the previous token", got)
+	}
+}
+
+func TestInitKeepsFurtherPublicKeys(t *testing.T) {
+	t.Chdir(t.TempDir())
+	mustRun(t, "init", ".")
+	mustRun(t, "keys", "token", "--alg", "ES256", "--out", "new.key")
+	const file = "secrets/tokens/verify.pub"
+	want := filesHere(t)[file] + filesHere(t)["new.key.pub"]
+	saveFiles(t, map[string]string{file: want})
+	removeAll(t, "secrets/verify/token")
+
+	if got := skein(t, nil, "", "init", "."); got.code == 0 || !strings.Contains(got.stderr, "has further keys") {
+		t.Errorf("got %+v, want an error about the further key", got)
+	}
+	if got := filesHere(t)[file]; got != want {
+		t.Errorf("got the keys %q, want %q", got, want)
+	}
+}
+
+func TestACloneGetsScriptsThatRunAndPrivateSecrets(t *testing.T) {
+	t.Chdir(t.TempDir())
+	mustRun(t, "init", "fleet")
+	const script = `cd fleet; git init --quiet; chmod -x skein/replace skein/scale skein/deploy; git add .
+		git -c user.name=a -c user.email=a@example.com commit --quiet -m fleet
+		git clone --quiet -c core.autocrlf=true . ../clone; mkdir -m 755 ../clone/secrets`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	mustRun(t, "init", "clone")
+
+	for _, name := range []string{"replace", "scale", "deploy"} {
+		if out, err := exec.CommandContext(t.Context(), "clone/skein/"+name, "--help").CombinedOutput(); err != nil {
+			t.Errorf("%s: got %v and %q, want its help", name, err, out)
+		}
+	}
+	if info, err := os.Stat("clone/secrets"); err != nil || info.Mode().Perm() != 0o700 {
+		t.Errorf("got %v and %v, want the mode 700", info, err)
+	}
+}
+
+func TestUpdateGivesACloneNoSecrets(t *testing.T) {
+	t.Chdir(t.TempDir())
+	mustRun(t, "init", ".")
+	removeAll(t, "secrets")
+	want := filesHere(t)
+
+	if got := mustRun(t, "init", "--update"); !strings.Contains(got, "copy its secrets") {
+		t.Errorf("got %q, want the advice to copy the secrets", got)
+	}
+	if !maps.Equal(filesHere(t), want) {
+		t.Error("the update has created files")
+	}
+}
+
+func TestUpdateRestoresTheFilesOfSkein(t *testing.T) {
+	t.Chdir(t.TempDir())
+	mustRun(t, "init", ".")
+	want := filesHere(t)
+	removeAll(t, "skein")
+
+	if got := skein(t, nil, "", "init", "."); !strings.Contains(got.stderr, "skein init --update") {
+		t.Errorf("got %+v, want the advice to update", got)
+	}
+	mustRun(t, "init", "--update")
+	if !maps.Equal(filesHere(t), want) {
+		t.Error("want the files of a new project")
+	}
+}
+
+// dockerWithAFleet has a router and an edge that read the project in $ORIGIN, and refuses to start containers.
+const dockerWithAFleet = `#!/bin/sh
+case $* in
+  "ps -q router" | ps*service=router*) echo router ;;
+  ps*service=edge*) echo edge ;;
+  *"config --services" | ps*Label*) printf '%s\n' router edge ;;
+  *config) printf '%s\n' services: '  edge:' '    scale: 2' '    environment:' "      SKEIN_GROUP: $SKEIN_GROUP" ;;
+  *working_dir*) echo "$ORIGIN" ;;
+  *Mounts*router) printf '%s\n' "$ORIGIN/config" "$ORIGIN/secrets/api" "$ORIGIN/secrets/handler" ;;
+  *Mounts*edge) printf '%s\n' "$ORIGIN/config" "$ORIGIN/secrets/tokens" ;;
+  up*) echo "a container would start" >&2 && exit 1 ;;
+esac
+`
+
+func TestScriptsNeedTheKeysOfTheRunningFleet(t *testing.T) {
+	const (
+		tokens, handler, api = "tokens/token.keys", "handler/handler.secrets", "api/backend/key"
+		starts, refuses      = "a container would start", "lacks the newest key"
+	)
+	for _, c := range []struct{ name, file, running, cloned, want string }{
+		{"copied keys", tokens, "a\n", "a\n", starts},
+		{"a rotation begins", tokens, "a\n", "a\n\nb\n", starts},
+		{"a rotation ends", tokens, "a\nb\n# since May\n\n", "b\n", starts},
+		{"a copy from before a rotation", tokens, "a\nb\n", "a\n", refuses},
+		{"a new token key", tokens, "a\n", "b\n", refuses},
+		{"a new handler secret", handler, "a\n", "b\n", refuses},
+		{"a new API key", api, "a\n", "b\n", refuses},
+		{"a deleted API key", "api/worker/key", "a\n", "", starts},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			home := t.TempDir()
+			t.Chdir(home)
+			mustRun(t, "init", "clone")
+			saveFiles(t, map[string]string{"docker": dockerWithAFleet, "my fleet/secrets/" + c.file: c.running})
+			if c.cloned != "" {
+				saveFiles(t, map[string]string{"clone/secrets/" + c.file: c.cloned})
+			}
+			if err := os.Chmod("docker", 0o700); err != nil {
+				t.Fatal(err)
+			}
+
+			t.Setenv("PATH", home+":"+os.Getenv("PATH"))
+			t.Setenv("COMPOSE", "docker")
+			t.Setenv("ORIGIN", filepath.Join(home, "my fleet"))
+			for _, script := range []string{"replace edge", "scale edge", "deploy"} {
+				out, err := exec.CommandContext(t.Context(), "sh", "-c", "clone/skein/"+script).CombinedOutput()
+				started := strings.Contains(string(out), starts)
+				if err == nil || !strings.Contains(string(out), c.want) || started != (c.want == starts) {
+					t.Errorf("%s: got %v and %q, want %q", script, err, out, c.want)
+				}
+			}
+		})
 	}
 }
 
@@ -331,6 +477,7 @@ func TestInitThatFailsChangesNothing(t *testing.T) {
 	service := func(text string) map[string]string { return appended("app.yaml", "  "+text) }
 	rolledBack := released("compose.yaml", "mine")
 	rolledBack["secrets/0.15.0/token.key"] = "old"
+	cloned := map[string]string{"app.yaml": releasedFolder()["app.yaml"]}
 
 	for _, c := range []struct {
 		files     map[string]string
@@ -340,12 +487,14 @@ func TestInitThatFailsChangesNothing(t *testing.T) {
 		{map[string]string{"skein/go.mod": "a checkout"}, ".", "skein exists already"},
 		{nil, "", "name one folder"},
 		{nil, "--update", "has no project to update"},
+		{cloned, "--update", "copy .env and secrets"},
+		{cloned, ".", "copy .env and secrets"},
 		{releasedFolder(), ".", "convert it with: skein init --update"},
 		{released("compose.yaml", "mine"), "--update", "compose.yaml exists already"},
 		{released("app.yaml", "a: &a [*a]"), "--update", "app.yaml: "},
 		{released("secrets/fleet.yaml", "cluster: a"), "--update", "found no gossip_keys"},
-		{map[string]string{"config/master.key": "of Rails"}, ".", "config exists already"},
-		{released("config/master.key", "of Rails"), "--update", "config exists already"},
+		{map[string]string{"config/master.key": "of Rails"}, ".", "config exists already; name a new subfolder"},
+		{released("config/master.key", "of Rails"), "--update", "config exists already; move it away"},
 		{rolledBack, "--update", "compose.yaml exists already"},
 		{appended("app.yaml", "secrets: {token_key: {file: /srv/jwt.key}}"), "--update", "line 7: the secret token_key has"},
 		{appended("app.yaml", "secrets: {backend_key: {environment: A}}"), "--update", "line 7: the secret backend_key has"},

@@ -19,8 +19,9 @@ namespaces:
   # skein/deploy tests new edges here. Only the token in secrets/verify has this claim.
   - {topics: "skein-verify:{skein_verify}:*", push: relay, history: {size: 1000}}
 
-# The number of requests that your backend can serve at once, divided by the number of routers.
-handler_calls: 32
+# Replace this example by the number of requests that your backend serves at once, divided by the number of routers.
+# Count its workers times their threads, or for Node and Go its database connections: 24 and three routers give 8.
+handler_calls: 8
 
 # If your handler is a URL, enable this line. Skein then signs its calls.
 # handler_secret_file: secrets/handler/handler.secrets
@@ -29,5 +30,5 @@ handler_calls: 32
 api_keys:
   - {name: backend, file: secrets/api/backend/key, scopes: [publish, subscribe, disconnect, inspect]}
 
-# This public key verifies only the token of skein/deploy.
+# This public key verifies only the token of skein/deploy. List your own public keys in further files.
 token_keys: secrets/tokens/verify.pub

@@ -32,7 +32,11 @@ func Command(out *output.Printer, env *command.Env, readers func() Readers) *cob
 			}
 
 			p := &project{dir: args[0]}
-			var err error
+			err := p.refuseReleasedClone()
+			if err != nil {
+				return err
+			}
+
 			if update {
 				err = p.update(env.Getenv, readers())
 			} else {

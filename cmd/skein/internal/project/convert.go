@@ -45,6 +45,15 @@ func (p *project) isReleasedFolder() bool {
 	return p.has("app.yaml") && parseDotenv(string(text)).get("SKEIN_FOLDER").value != ""
 }
 
+// refuseReleasedClone recognizes a clone of a folder of 0.15.0, in which Git has left out the name and the keys.
+func (p *project) refuseReleasedClone() error {
+	if p.has(fleetFile) || p.isReleasedFolder() || !p.mentions("app.yaml", "SKEIN_NAMESPACES") {
+		return nil
+	}
+	return fmt.Errorf("%s has an app.yaml of release 0.15.0, but not its .env; copy .env and secrets from the folder "+
+		"of the fleet, and run: skein init --update", p.dir)
+}
+
 func (p *project) releasedDotenv() string {
 	if p.has(backupFolder + "/.env") {
 		return p.path(backupFolder + "/.env")
@@ -57,7 +66,7 @@ func (p *project) convert(getenv func(string) string, readers Readers) error {
 		err := p.refuseExisting(composeFile, overridesFile, configFolder, "skein", secretVariablesFile,
 			apiFolder, "secrets/gossip", "secrets/handler", "secrets/tokens", "secrets/verify")
 		if err != nil {
-			return err
+			return fmt.Errorf("%w; move it away", err)
 		}
 	}
 

@@ -45,13 +45,23 @@ type project struct {
 
 // initialize creates a project, or the missing secrets of an existing one.
 func (p *project) initialize() error {
-	if p.isReleasedFolder() {
+	switch {
+	case p.isReleasedFolder():
 		return fmt.Errorf("%s is a folder of release 0.15.0; convert it with: skein init --update", p.dir)
+	case p.has(fleetFile):
+		return errors.Join(p.restoreScriptModes(), p.completeSecrets())
+	case p.mentions(composeFile, fleetFile):
+		return fmt.Errorf("%s is missing; restore it with: skein init --update", p.path(fleetFile))
 	}
-	if !p.has(fleetFile) {
-		return p.create()
+	return p.create()
+}
+
+// restoreScriptModes repairs a clone of a repository that has lost the executable bits, as one from Windows can.
+func (p *project) restoreScriptModes() (err error) {
+	for _, script := range find(p.dir, "skein/replace", "skein/scale", "skein/deploy") {
+		err = errors.Join(err, os.Chmod(script, executable))
 	}
-	return p.completeSecrets()
+	return err
 }
 
 func (p *project) completeSecrets() error {
@@ -67,7 +77,7 @@ func (p *project) completeSecrets() error {
 func (p *project) create() error {
 	err := p.refuseExisting(composeFile, configFolder, "skein", "secrets")
 	if err != nil {
-		return err
+		return fmt.Errorf("%w; name a new subfolder, as in: skein init %s", err, p.path("fleet"))
 	}
 	if err := os.MkdirAll(p.dir, executable); err != nil { //nolint:gosec // secrets have their own folder
 		return err
@@ -110,7 +120,7 @@ func (p *project) update(getenv func(string) string, readers Readers) error {
 		if err := p.convert(getenv, readers); err != nil {
 			return err
 		}
-	case !p.has(fleetFile):
+	case !p.has(fleetFile) && !p.mentions(composeFile, fleetFile):
 		return fmt.Errorf("%s has no project to update; name its folder, or create one without --update", p.dir)
 	}
 
@@ -118,7 +128,15 @@ func (p *project) update(getenv func(string) string, readers Readers) error {
 		return err
 	}
 
-	err := errors.Join(p.completeSecrets(), p.notePinnedTags(getenv))
+	// The running fleet would not know the new secrets of a clone.
+	var err error
+	if p.has(secretVariablesFile) {
+		err = p.completeSecrets()
+	} else {
+		p.note("%s is missing. If a fleet is running, copy its secrets. Otherwise run: skein init .", secretVariablesFile)
+	}
+
+	err = errors.Join(err, p.notePinnedTags(getenv))
 	p.note("Build the images of %s, and apply them to the running fleet with:", version.Number())
 	p.note("  skein/replace")
 	return err
@@ -152,7 +170,7 @@ func (p *project) notePinnedTags(getenv func(string) string) error {
 func (p *project) refuseExisting(names ...string) error {
 	for _, name := range append(names, "compose.yml", "docker-compose.yaml", "docker-compose.yml") {
 		if p.has(name) {
-			return fmt.Errorf("%s exists already; move it away, or name another folder", p.path(name))
+			return fmt.Errorf("%s exists already", p.path(name))
 		}
 	}
 	return nil
@@ -202,6 +220,12 @@ func (p *project) path(name string) string { return filepath.Join(p.dir, filepat
 func (p *project) has(name string) bool {
 	_, err := os.Lstat(p.path(name))
 	return err == nil
+}
+
+// mentions reports whether a file exists, and contains a text.
+func (p *project) mentions(name, text string) bool {
+	content, err := os.ReadFile(p.path(name))
+	return err == nil && bytes.Contains(content, []byte(text))
 }
 
 func (p *project) note(format string, args ...any) {

@@ -1,9 +1,13 @@
 package project
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/base64"
+	"encoding/pem"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -58,6 +62,10 @@ func (p *project) createSecrets() (created []string, err error) {
 	if err := p.makeFolder(apiFolder); err != nil {
 		return nil, err
 	}
+	if err := os.Chmod(p.path("secrets"), privateFolder); err != nil { // the user may have created it
+		return nil, err
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		if p.has(name) {
 			continue
@@ -68,10 +76,32 @@ func (p *project) createSecrets() (created []string, err error) {
 		created = append(created, name)
 	}
 
-	if p.has(verifyTokenFile) {
+	if p.has(verifyTokenFile) && p.has(verifyKeyFile) {
 		return created, nil
 	}
-	return append(created, verifyTokenFile), p.createVerifyToken(options)
+	if err := p.protectVerifyFiles(); err != nil {
+		return created, err
+	}
+	return append(created, verifyKeyFile, verifyTokenFile), p.createVerifyToken(options)
+}
+
+// protectVerifyFiles keeps what the user may have put into the two files that createVerifyToken overwrites.
+func (p *project) protectVerifyFiles() error {
+	keys, err := os.ReadFile(p.path(verifyKeyFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_, further := pem.Decode(keys)
+	if len(bytes.TrimSpace(further)) > 0 {
+		return fmt.Errorf("%s has further keys, which a new token of verify would revoke; move them to another file, "+
+			"and add that to token_keys", p.path(verifyKeyFile))
+	}
+
+	if !p.has(verifyTokenFile) {
+		return nil
+	}
+	p.note("Moved the previous token of verify to %s.old.", verifyTokenFile)
+	return os.Rename(p.path(verifyTokenFile), p.path(verifyTokenFile+".old"))
 }
 
 func (p *project) writeSecret(name string, text []byte) error {
