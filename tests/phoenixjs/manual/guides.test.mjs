@@ -129,6 +129,31 @@ for (const [version, phoenix] of Object.entries(versions)) {
   });
 }
 
+test("both clients show who is online", async (t) => {
+  const [adaSees, bobSees] = [{ textContent: "" }, { textContent: "" }];
+  const shown = ({ textContent }) => textContent.split(", ");
+
+  const getToken = () => sign({ sub: "ada", name: "Ada" });
+  const client = new SkeinClient(fleet.edges[0].socket, { transport: WebSocket, getToken });
+  t.after(() => client.close());
+  client.connect();
+  run("docs/presence.md", "agents.onChange(", { client, output: adaSees });
+
+  const [{ Presence, Socket }] = Object.values(versions);
+  const params = { token: sign({ sub: "bob", name: "Bob" }) };
+  const socket = new Socket(fleet.edges[0].socket, { transport: WebSocket, params });
+  t.after(() => socket.disconnect());
+  socket.connect();
+  run("docs/presence.md", "presence.onSync(", { socket, Presence, output: bobSees });
+
+  for (const output of [adaSees, bobSees]) {
+    await eventually("both users", () => shown(output).includes("Ada (free)") && shown(output).includes("Bob (free)"));
+  }
+
+  await client.close();
+  await eventually("Ada's leave", () => !shown(bobSees).includes("Ada (free)"));
+});
+
 test("SkeinClient gets the id of its socket", async (t) => {
   const client = new SkeinClient(fleet.edges[0].socket, { transport: WebSocket });
   t.after(() => client.close());

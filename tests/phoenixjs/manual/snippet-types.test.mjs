@@ -22,7 +22,7 @@ const context = `
 declare const client: import("@skein-mesh/client").SkeinClient, socket: typeof client
 declare const rooms: import("@skein-mesh/client").SkeinList, room: typeof rooms.channel
 declare const queryClient: import("@tanstack/query-core").QueryClient
-declare const input: HTMLInputElement
+declare const input: HTMLInputElement, output: HTMLElement
 declare const page: { user: string; project: unknown }, Title: (props: any) => any
 declare const user: string, userId: string, jobs: any, saveTask: (...args: any[]) => Promise<void>
 declare const ${appFunctions.map((name) => `${name}: (...args: any[]) => any`).join(", ")}
