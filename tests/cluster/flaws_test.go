@@ -27,6 +27,7 @@ const (
 
 	// These are faults of a build or of the network, which no option shows. They need the customers of a [shop].
 	garbledReplies flaw = "garbled replies"
+	lostBroadcasts flaw = "lost broadcasts"
 	lostUser       flaw = "lost user"
 	cutSockets     flaw = "cut sockets" // after 15 s
 	deniedPushes   flaw = "denied pushes"
@@ -44,7 +45,7 @@ func (f flaw) configure(cfg *edge.Config) reportedOptions {
 	good := describeOptions(cfg)
 
 	switch f {
-	case flawless, garbledReplies, lostUser, cutSockets, badHeartbeats, lostTenant:
+	case flawless, garbledReplies, lostBroadcasts, lostUser, cutSockets, badHeartbeats, lostTenant:
 	case deniedPushes:
 		cfg.Namespaces = slices.Clone(cfg.Namespaces)
 		for i := range cfg.Namespaces {

@@ -161,13 +161,41 @@ func skewedTopics(large int) func(int) []string {
 	}
 }
 
+// inShop starts a blue edge with 40 customers, and a green one with a flaw.
+func inShop(t *testing.T, topics func(int) []string, mistake flaw, f func(*operator)) {
+	t.Helper()
+	orders := namespace.Namespace{
+		Topics: "order:*", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: handlerAddress,
+	}
+	orders.SetDefaults()
+
+	operate(t, 1, 1, func(o *operator) {
+		o.visitors.shop = &shop{topics: topics}
+		defer o.network.serveHandler(o.visitors.shop)()
+		o.deploy("blue", 40)
+		o.flaws["green"] = mistake
+		o.visitors.shop.flaws.Store(o.add("green", "").clients, mistake)
+		o.wait(11)
+		f(o)
+	}, orders)
+}
+
+// wantCanary runs a canary in a shop. It must fail with a text, or pass if that is empty.
+func (o *operator) wantCanary(failure string) {
+	o.t.Helper()
+	j := o.begin(toGreen+" --canary 20", "green", nil)
+	j.calm = false // the judge of exits knows no handlers
+	o.finishes(j, failure == "", failure)
+}
+
+func shortVisits(o *operator) {
+	o.visitors.comeAndGo(500 * time.Millisecond)
+	o.wait(5)
+}
+
 func TestCanariesOfAShop(t *testing.T) {
 	usual := func(*operator) {}
 	hidden := func(o *operator) { o.visitors.hide(60) }
-	shortVisits := func(o *operator) {
-		o.visitors.comeAndGo(500 * time.Millisecond)
-		o.wait(5)
-	}
 	outage := func(o *operator) { o.visitors.shop.down.Store(true) }
 	hiccup := func(o *operator) {
 		outage(o)
@@ -198,24 +226,10 @@ func TestCanariesOfAShop(t *testing.T) {
 		{"a hiccup of the handler", flawless, ordinaryTopics, hiccup, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			orders := namespace.Namespace{
-				Topics: "order:*", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: handlerAddress,
-			}
-			orders.SetDefaults()
-
-			operate(t, 1, 1, func(o *operator) {
-				o.visitors.shop = &shop{topics: c.topics}
-				defer o.network.serveHandler(o.visitors.shop)()
-				o.deploy("blue", 40)
-				o.flaws["green"] = c.mistake
-				o.visitors.shop.flaws.Store(o.add("green", "").clients, c.mistake)
-				o.wait(11)
-
+			inShop(t, c.topics, c.mistake, func(o *operator) {
 				c.prepare(o)
-				j := o.begin(toGreen+" --canary 20", "green", nil)
-				j.calm = false // the judge of exits knows no handlers
-				o.finishes(j, c.failure == "", c.failure)
-			}, orders)
+				o.wantCanary(c.failure)
+			})
 		})
 	}
 }

@@ -46,6 +46,9 @@ type Deps struct {
 	Backend  func(context.Context) (*skein.Client, error) // connects to the routers; called if messages are published over gRPC
 	Started  func()                                       // called when all clients have joined
 	Progress func(Progress)                               // called every second after that
+
+	// Dial opens the connections to edges; nil uses the network of the system.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Progress of a run.
@@ -135,6 +138,10 @@ func newRun(o Options, deps Deps) *run {
 		options: o, prefix: o.Prefix + strings.ToLower(rand.Text()[:8]) + ":",
 		joinParams: json.RawMessage(o.JoinParams), errors: map[string]int{}, dial: new(net.Dialer).DialContext,
 	}
+	if deps.Dial != nil {
+		r.dial = deps.Dial
+	}
+
 	// The backend is publisher 0, so there is one more publisher than there are publishing clients.
 	publishers := publisherOf(min(o.Subscribers, socketPublishers))
 	r.deliveries = newDeliveries(o.Topics, publishers, o.Subscribers, o.Resume)
