@@ -55,7 +55,7 @@ type Namespace struct {
 	Push     Push          `conf:"push" implied:"relay" usage:"rule for pushes: relay broadcasts them, relay_others does the same without the sender, deny rejects them, handler calls the backend. It is required"`
 	Handler  string        `conf:"handler" usage:"URL or gRPC target of the backend that decides, such as https://app.example/skein or dns:///chat:50051"`
 	Timeout  time.Duration `conf:"timeout" usage:"timeout for calls of the handler"`
-	Dialect  Dialect       `conf:"dialect" usage:"supabase for clients of Supabase's realtime-js; empty for stock Phoenix"`
+	Dialect  Dialect       `conf:"dialect" usage:"supabase for clients of Supabase's realtime-js; empty for Phoenix clients"`
 	Presence Presence      `conf:"presence"`
 	History  History       `conf:"history"`
 	Replay   int           `conf:"replay" usage:"number of messages from the history that every join receives, also from clients that do not resume; 1 sends the latest value"`

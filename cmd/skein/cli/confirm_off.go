@@ -21,13 +21,15 @@ func confirmOffCommand(out *output.Printer, api *command.Client) *cobra.Command 
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "confirm-off [ROUTER...]",
-		Short: "State that the machine of a lost router is off, which ends its rounds of refetches",
+		Short: "State that the machine of a lost router is off, which ends the refetches that it causes",
 		Long: "A router that has become unreachable may still accept messages, so the others make clients refetch\n" +
-			"their state in rounds. This command runs a last round, and ends them. skein doctor names the routers.\n\n" +
+			"their state at growing intervals. After this command, clients refetch one last time.\n" +
+			"skein doctor names the routers.\n\n" +
 			"Make sure first that the machine is off, or deleted. If the router still runs, its further messages\n" +
 			"can be lost silently. Exit code 0 means that all routers of the fleet have accepted the statement,\n" +
 			"also when you repeat it. The code is 1 if one has not, or if no router misses an id that you gave.\n" +
-			"That happens after a graceful stop, and from 30 s after a crash on a live host. Neither causes rounds.",
+			"That happens after a graceful stop, and from 30 s after a crash on a live host.\n" +
+			"Neither causes these refetches.",
 		Example:           "  skein confirm-off router-2\n  skein confirm-off --all",
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, ids []string) error {
