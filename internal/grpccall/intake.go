@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -75,16 +74,7 @@ func (r *room) enter(ctx context.Context, size, buffered int64) error {
 
 func errFull() error {
 	const text = "the requests in progress fill the memory for requests; repeat this one later, or send fewer at a time"
-	return NotPublished(codes.ResourceExhausted, text)
-}
-
-// NotPublished returns an error after which a backend can safely repeat its call.
-func NotPublished(code codes.Code, text string) error {
-	s := status.New(code, text)
-	if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: "NOT_PUBLISHED", Domain: "skein"}); err == nil {
-		s = detailed
-	}
-	return s.Err()
+	return NotPublished.Status(codes.ResourceExhausted, text).Err()
 }
 
 type strangerKey struct{}

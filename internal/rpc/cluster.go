@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -15,10 +14,9 @@ import (
 	"github.com/skein-mesh/skein/internal/steps"
 )
 
-const (
-	clusterHeader = "skein-cluster-bin" // the suffix allows any characters
-	otherCluster  = "OTHER_CLUSTER"     // reason of the google.rpc.ErrorInfo of a rejection
-)
+const clusterHeader = "skein-cluster-bin" // the suffix allows any characters
+
+const otherCluster grpccall.Reason = "OTHER_CLUSTER"
 
 // probeMethod is the call with which an edge finds out who has an address. Meeting another cluster is no fault then.
 const probeMethod = "/skein.mesh.v1.ProbeService/Probe"
@@ -26,16 +24,7 @@ const probeMethod = "/skein.mesh.v1.ProbeService/Probe"
 // OtherCluster reports whether a process rejected a call because it belongs to another cluster.
 // It has not processed the call.
 func OtherCluster(err error) bool {
-	if status.Code(err) != codes.Unavailable {
-		return false
-	}
-
-	for _, detail := range status.Convert(err).Details() {
-		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetReason() == otherCluster {
-			return true
-		}
-	}
-	return false
+	return status.Code(err) == codes.Unavailable && otherCluster.In(status.Convert(err))
 }
 
 // clusterCheck separates the processes of clusters, which meet when an address is reused. Every
@@ -84,12 +73,7 @@ func (c clusterCheck) admit(ctx context.Context, method string) error {
 		if method != probeMethod {
 			c.refusals.Add(ctx, steps.RefusedOtherCluster, address(ctx), "call of another cluster refused", "method", method, "error", text)
 		}
-
-		rejection, err := status.New(codes.Unavailable, text).WithDetails(&errdetails.ErrorInfo{Reason: otherCluster, Domain: "skein"})
-		if err != nil {
-			return status.Error(codes.Unavailable, text)
-		}
-		return rejection.Err()
+		return otherCluster.Status(codes.Unavailable, text).Err()
 	}
 	return nil
 }

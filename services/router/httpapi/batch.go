@@ -5,12 +5,13 @@ import (
 	"net/http"
 	"slices"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+
+	"github.com/skein-mesh/skein/internal/grpccall"
 )
 
 // batchFailure returns the error of a request to /v1/publish/batch, or nil if every message was published. As at the
@@ -39,7 +40,7 @@ func batchFailure(results []*routerv1.PublishResult) *errorBody {
 	}
 
 	uncertain := failed < len(results) || slices.ContainsFunc(results, func(r *routerv1.PublishResult) bool {
-		return needsRetry(r) && !notPublished(statusOf(r.GetError()))
+		return needsRetry(r) && !grpccall.NotPublished.In(statusOf(r.GetError()))
 	})
 	return &newErrorResponse(unavailable(describe(example), uncertain), 0).Error
 }
@@ -57,22 +58,8 @@ func statusOf(e *routerv1.PublishError) *status.Status {
 // unavailable returns the error of a request in which a message needs a retry. Its reason concerns the whole request,
 // so maybePublished is false only if no client has received any of its messages.
 func unavailable(text string, maybePublished bool) *status.Status {
-	reason := "NOT_PUBLISHED"
 	if maybePublished {
-		reason = "MAYBE_PUBLISHED"
+		return grpccall.MaybePublished.Status(codes.Unavailable, text)
 	}
-
-	s := status.New(codes.Unavailable, text)
-	if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: reason, Domain: "skein"}); err == nil {
-		s = detailed
-	}
-	return s
-}
-
-// notPublished reports whether an error says that no client has received the message.
-func notPublished(s *status.Status) bool {
-	return slices.ContainsFunc(s.Details(), func(detail any) bool {
-		info, _ := detail.(*errdetails.ErrorInfo)
-		return info.GetReason() == "NOT_PUBLISHED"
-	})
+	return grpccall.NotPublished.Status(codes.Unavailable, text)
 }

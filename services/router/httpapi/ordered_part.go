@@ -88,7 +88,7 @@ func (p *part) record(results []*routerv1.PublishResult) (failure error) {
 			continue
 		}
 
-		t.uncertain = t.uncertain || !notPublished(s)
+		t.uncertain = t.uncertain || !grpccall.NotPublished.In(s)
 		if failure == nil {
 			failure = s.Err()
 		}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/services/router/internal/entrance"
 )
@@ -109,6 +110,6 @@ func (t *tally) interrupted(err error, first int) error {
 	}
 
 	// The reason of one message says nothing about the request.
-	maybePublished := t.published > 0 || t.uncertain || !notPublished(cause)
+	maybePublished := t.published > 0 || t.uncertain || !grpccall.NotPublished.In(cause)
 	return unavailable(cause.Message()+"; send the whole request again", maybePublished).Err()
 }

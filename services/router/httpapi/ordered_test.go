@@ -181,7 +181,7 @@ func TestOrderedKeepsTheReasonOfAStoppingRouterOnlyBeforeTheFirstPublish(t *test
 			if earlier < before {
 				return nil
 			}
-			return grpccall.NotPublished(codes.Unavailable, "stopping")
+			return grpccall.NotPublished.Status(codes.Unavailable, "stopping").Err()
 		}
 		code, response := q.post(t, strings.Repeat(lineOf("a")+"\n", 1500))
 		if code != 503 || response.Error.Details[0].Reason != reason {
@@ -313,7 +313,7 @@ func resultFor(m *routerv1.PublishRequest) *routerv1.PublishResult {
 	var err error
 	switch m.GetEvent() {
 	case "overloaded":
-		err = grpccall.NotPublished(codes.ResourceExhausted, "a queue is full")
+		err = grpccall.NotPublished.Status(codes.ResourceExhausted, "a queue is full").Err()
 	case "keyed":
 		err = status.Error(codes.FailedPrecondition, "the topic has no history")
 	case "uncertain":

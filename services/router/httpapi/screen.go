@@ -106,7 +106,7 @@ func keepForResponse(w http.ResponseWriter, claim *grpccall.Claim) {
 
 // errBodyDropped is for a caller whose large body was dropped because its API key was unknown. If a reload adds the key
 // just then, the request must not pass for an empty one.
-var errBodyDropped = grpccall.NotPublished(codes.Unavailable, "the API keys changed during the request; send it again")
+var errBodyDropped = grpccall.NotPublished.Status(codes.Unavailable, "the API keys changed during the request; send it again").Err()
 
 // checkCaller rejects browsers, and callers that may not be local if no API key is needed.
 func (s *screen) checkCaller(r *http.Request) error {

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"time"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -64,18 +64,10 @@ func (s *Server) pass(ctx context.Context, req *meshv1.PollRequest) (*meshv1.Pol
 var errNoRouter = errors.New("longpoll: not connected to a router")
 
 // leaving is the error reason of a router that did not forward a request.
-const leaving = "LEAVING"
+const leaving grpccall.Reason = "LEAVING"
 
 func notForwarded(err error) bool {
-	if errors.Is(err, errNoRouter) {
-		return true
-	}
-	for _, detail := range grpcstatus.Convert(err).Details() {
-		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetReason() == leaving {
-			return true
-		}
-	}
-	return false
+	return errors.Is(err, errNoRouter) || leaving.In(grpcstatus.Convert(err))
 }
 
 // cutting registers a request that the end of a drain cancels. undo removes it.

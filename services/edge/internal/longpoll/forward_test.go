@@ -41,7 +41,7 @@ func (r *router) Invoke(ctx context.Context, _ string, args, reply any, _ ...grp
 	r.largest.Store(max(r.largest.Load(), int64(proto.Size(req))))
 	switch {
 	case r.leaving.Add(-1) >= 0:
-		s, err := grpcstatus.New(codes.Unavailable, "").WithDetails(&errdetails.ErrorInfo{Reason: leaving})
+		s, err := grpcstatus.New(codes.Unavailable, "").WithDetails(&errdetails.ErrorInfo{Reason: string(leaving)})
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/internal/namespace"
 	"github.com/skein-mesh/skein/internal/solo"
@@ -138,7 +139,7 @@ func (s *Server) checkLate(ctx context.Context, late *solo.Late, messages ...*ro
 			return nil
 		}
 	}
-	return failure(codes.Unavailable, notPublished, "router "+s.config.ID+" is stopping, use another router or try again").Err()
+	return grpccall.NotPublished.Status(codes.Unavailable, "router "+s.config.ID+" is stopping, use another router or try again").Err()
 }
 
 // endsWithProcess reports whether the next process will not have a message. It needs [Config.Late].

@@ -115,34 +115,19 @@ func isObject(text string) bool {
 	return strings.HasPrefix(strings.TrimLeft(text, " \t\n\r"), "{") && phx.WellFormed(data)
 }
 
-// Reasons of google.rpc.ErrorInfo in the error of a publish.
-const (
-	notPublished   = "NOT_PUBLISHED"
-	maybePublished = "MAYBE_PUBLISHED"
-)
-
-// failure returns the error of a publish with its reason.
-func failure(code codes.Code, reason, text string) *status.Status {
-	s := status.New(code, text)
-	if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: reason, Domain: "skein"}); err == nil {
-		s = detailed
-	}
-	return s
-}
-
 // explain converts an outcome to a status; nil means that the message was published.
 func explain(o publish.Outcome) *status.Status {
 	switch {
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED:
 		return nil
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_TOO_LARGE:
-		return failure(codes.InvalidArgument, notPublished, o.Reason)
+		return grpccall.NotPublished.Status(codes.InvalidArgument, o.Reason)
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_OVERLOADED && !o.Uncertain:
-		return failure(codes.ResourceExhausted, notPublished, cmp.Or(o.Reason, "a queue to the owner of the topic is full"))
+		return grpccall.NotPublished.Status(codes.ResourceExhausted, cmp.Or(o.Reason, "a queue to the owner of the topic is full"))
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_UNAVAILABLE && !o.Uncertain:
-		return failure(codes.Unavailable, notPublished, cmp.Or(o.Reason, "the owner of the topic is unreachable"))
+		return grpccall.NotPublished.Status(codes.Unavailable, cmp.Or(o.Reason, "the owner of the topic is unreachable"))
 	}
-	return failure(codes.Unavailable, maybePublished, cmp.Or(o.Reason, "the owner of the topic failed before it responded"))
+	return grpccall.MaybePublished.Status(codes.Unavailable, cmp.Or(o.Reason, "the owner of the topic failed before it responded"))
 }
 
 func publishError(s *status.Status) *routerv1.PublishError {

@@ -124,7 +124,7 @@ func (s *SplitGuard) refusal(v *ownership.Verdict) error {
 	default:
 		return nil
 	}
-	return grpccall.NotPublished(codes.Unavailable, describeSplit(v)+". Use another router meanwhile")
+	return grpccall.NotPublished.Status(codes.Unavailable, describeSplit(v)+". Use another router meanwhile").Err()
 }
 
 // forBackends reports whether a method belongs to the API of backends. Operators can always examine a router.
