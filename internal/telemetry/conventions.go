@@ -9,10 +9,13 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/skein-mesh/skein/internal/conf"
 )
 
 // conventionalExporter gives all spans of a process what OpenTelemetry requires and its libraries leave out: the
-// type of an error, and texts in UTF-8. A single path or header with other bytes would fail a whole batch.
+// type of an error, errors without credentials, and texts in UTF-8. A single path or header with other bytes would
+// fail a whole batch.
 type conventionalExporter struct{ sdktrace.SpanExporter }
 
 // ExportSpans implements [sdktrace.SpanExporter].
@@ -50,9 +53,10 @@ func (s conventionalSpan) Attributes() []attribute.KeyValue {
 	return all
 }
 
-// Status implements [sdktrace.ReadOnlySpan].
+// Status hides credentials. The error of a handler call names its URL, and becomes the status of every span up to the
+// edge, also of those that libraries record.
 func (s conventionalSpan) Status() sdktrace.Status {
 	status := s.ReadOnlySpan.Status()
-	status.Description = strings.ToValidUTF8(status.Description, "\uFFFD")
+	status.Description = strings.ToValidUTF8(conf.RedactForTraces(status.Description), "\uFFFD")
 	return status
 }

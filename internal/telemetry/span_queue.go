@@ -133,7 +133,7 @@ func (b *spanBatches) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnly
 		q.log.WarnContext(ctx, "spans were not exported", "spans", n, "reason", "queue_full", "error", errQueueFull)
 	}
 
-	err := q.to.send(ctx, func(ctx context.Context) error { return b.SpanExporter.ExportSpans(ctx, redact(spans)) })
+	err := q.to.send(ctx, func(ctx context.Context) error { return b.SpanExporter.ExportSpans(ctx, spans) })
 	switch n, partly := rejectedItems(err); {
 	case partly && n <= 0:
 		q.log.WarnContext(ctx, "the collector has accepted spans with a warning", "error", quote(err))
