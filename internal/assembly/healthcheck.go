@@ -11,25 +11,12 @@ import (
 	"time"
 )
 
-// HealthcheckCommand is the first argument of a program that makes a health check instead of running
-// its service.
-const HealthcheckCommand = "healthcheck"
-
 // timeout limits the check. It is below the timeouts of container engines, so that they
 // show the reason of the failure instead of a timeout.
 const timeout = 2 * time.Second
 
 // maxReason is the maximum number of bytes of a response that an error contains.
 const maxReason = 1 << 10
-
-// CutHealthcheck removes [HealthcheckCommand] from the arguments if it is the first one. found reports
-// whether it was.
-func CutHealthcheck(args []string) (rest []string, found bool) {
-	if len(args) > 0 && args[0] == HealthcheckCommand {
-		return args[1:], true
-	}
-	return args, false
-}
 
 // Healthcheck returns nil if the process with the given admin address is ready. Otherwise, the
 // error contains the response of the process, or the reason why there is no response.

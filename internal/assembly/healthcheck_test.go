@@ -19,7 +19,8 @@ func TestCommandIsTheFirstArgument(t *testing.T) {
 		{[]string{"healthcheck", "--admin", ":1"}, []string{"--admin", ":1"}, true},
 		{[]string{"--id", "healthcheck"}, []string{"--id", "healthcheck"}, false},
 	} {
-		rest, found := CutHealthcheck(c.args)
+		command, rest := CutCommand(c.args)
+		found := command == HealthcheckCommand
 		if found != c.found || !slices.Equal(rest, c.rest) {
 			t.Errorf("%q: got %q, %v", c.args, rest, found)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
@@ -50,24 +51,37 @@ func (p Program[C, P]) Named(name, about string) MainFunc {
 	}
 }
 
+// The commands with which a program does something else than serving.
+const (
+	HealthcheckCommand = "healthcheck" // for containers
+	CheckCommand       = "check"       // for hooks of the Helm chart and the units of systemd; it starts nothing
+	reloadCommand      = "reload"      // for the units of systemd
+)
+
+// CutCommand separates one of these commands from the further arguments. command is "" unless the first one is one.
+func CutCommand(args []string) (command string, rest []string) {
+	if len(args) > 0 && slices.Contains([]string{HealthcheckCommand, CheckCommand, reloadCommand}, args[0]) {
+		return args[0], args[1:]
+	}
+	return "", args
+}
+
 // Run reads the configuration, with the errors of [conf.Load]. It then serves, unless the first argument is one of
 // the commands healthcheck, check and reload.
 func (p Program[C, P]) Run(ctx context.Context, src conf.Source) error {
 	hangups := reload.Hangups()
-	args, probe := CutHealthcheck(src.Args)
-	args, check := reload.CutCheck(args)
-	args, request := reload.CutRequest(args)
+	command, args := CutCommand(src.Args)
 	src.Args = args
 
 	reloader, cfg, err := reload.Load[C, P](p.Defaults, src, p.Own)
 	switch {
-	case probe && !errors.Is(err, conf.ErrHelp):
+	case command == HealthcheckCommand && !errors.Is(err, conf.ErrHelp):
 		return p.probe(ctx, cfg, args, err)
 	case err != nil:
 		return err
-	case check:
+	case command == CheckCommand:
 		return reloader.Check(ctx, p.Check)
-	case request:
+	case command == reloadCommand:
 		return reload.Request(ctx, src.Getenv, p.Admin(cfg))
 	}
 	return p.Serve(ctx, Start[C]{Config: reloader, Hangups: hangups, Stderr: src.Stderr})

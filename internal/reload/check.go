@@ -8,16 +8,6 @@ import (
 	"github.com/skein-mesh/skein/internal/conf"
 )
 
-// CutCheck removes the command check from the arguments of a program, if it is the first one.
-// With this command, a program checks its configuration and starts nothing. Hooks of the Helm
-// chart and the units of systemd use it.
-func CutCheck(args []string) (rest []string, found bool) {
-	if len(args) > 0 && args[0] == "check" {
-		return args[1:], true
-	}
-	return args, false
-}
-
 // Check returns an error if a running process would reject the loaded configuration, although it
 // is valid. secrets reads the files of its reloadable secrets. Check also prints the warnings that a
 // process would log.

@@ -22,15 +22,6 @@ const (
 	pollInterval = 100 * time.Millisecond
 )
 
-// CutRequest removes the command reload from the arguments of a program, if it is the first one.
-// With this command, the units of systemd call [Request].
-func CutRequest(args []string) (rest []string, found bool) {
-	if len(args) > 0 && args[0] == "reload" {
-		return args[1:], true
-	}
-	return args, false
-}
-
 // Request sends SIGHUP to the process in the variable MAINPID, and returns an error if that process
 // rejects its configuration. A signal has no result, so Request reads the metrics at the admin
 // address. Without an address, it only sends the signal.

@@ -11,8 +11,8 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/internal/server"
+	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/conf"
-	"github.com/skein-mesh/skein/internal/reload"
 )
 
 func devCommand(out *output.Printer, env *command.Env) *cobra.Command {
@@ -66,7 +66,7 @@ func serverCommand(out *output.Printer, env *command.Env, mode serverMode, cmd *
 			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: env.Getenv, Environ: env.Environ, Alone: true,
 			Stderr: out.Stdout, // receives the help
 		}
-		if _, check := reload.CutCheck(args); check {
+		if first, _ := assembly.CutCommand(args); first == assembly.CheckCommand {
 			source.Stderr = out.Stderr // receives the warnings
 		}
 
