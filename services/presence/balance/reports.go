@@ -39,7 +39,6 @@ type Reports struct {
 type entry struct {
 	edge    *fleetv1.Edge // immutable
 	stream  uint64
-	came    time.Time // when the report arrived
 	expires time.Time
 	broken  time.Time // when the stream broke; zero while it is open
 	left    bool
@@ -78,7 +77,7 @@ func (l *Reports) Report(stream uint64, e *fleetv1.Edge, now time.Time) error {
 	if l.entries == nil {
 		l.entries = map[string]*entry{}
 	}
-	l.entries[e.GetId()] = &entry{edge: e, stream: stream, came: now, expires: now.Add(Lease)}
+	l.entries[e.GetId()] = &entry{edge: e, stream: stream, expires: now.Add(Lease)}
 	delete(l.vanished, e.GetId())
 	return nil
 }

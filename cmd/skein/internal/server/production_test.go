@@ -23,6 +23,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/apikey"
 	"github.com/skein-mesh/skein/internal/conf"
+	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/internal/rpc"
 	"github.com/skein-mesh/skein/internal/tlsfiles"
 	"github.com/skein-mesh/skein/internal/tlsfiles/tlstest"
@@ -50,6 +51,11 @@ type served struct {
 	stop    context.CancelFunc
 }
 
+func loadProduction(src conf.Source) (*reload.Reloader[Production], error) {
+	reloader, _, err := reload.Load(DefaultProduction, src, ownOptions[Production])
+	return reloader, err
+}
+
 // serve starts skein serve with an API that needs no key.
 func serve(t *testing.T, text string) *served {
 	t.Helper()
@@ -64,10 +70,11 @@ func serveOnly(t *testing.T, text string) *served {
 		args = append(args, "--"+option, "127.0.0.1:0")
 	}
 	src := source(t, text, args...)
-	f, err := read(DefaultProduction, src)
+	reloader, err := loadProduction(src)
 	if err != nil {
 		t.Fatal(err)
 	}
+	f := newReloading(reloader)
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &served{t: t, file: src.Args[1], hangups: make(chan os.Signal), stop: cancel}
 	r, w := io.Pipe()
@@ -132,7 +139,7 @@ func TestOtherMachinesNeedAKeyAndTLS(t *testing.T) {
 		`dashboard_url: "https://skein.example"; insecure: true; api_keys: []`: "without a login",
 		`dashboard_url: "https://skein.example"; KEYS`:                         "",
 	} {
-		_, err := read(DefaultProduction, source(t, words.Replace(text)))
+		_, err := loadProduction(source(t, words.Replace(text)))
 		if strings.Contains(fmt.Sprint(err), "oidc-issuer, or set insecure") {
 			t.Errorf("%s: the advice does not help: %v", text, err)
 		}
@@ -331,11 +338,11 @@ func TestCheckPrintsWarningsAndReadsFiles(t *testing.T) {
 		var out strings.Builder
 		src := source(t, text, "--api-keys=[]", "--handler-calls=8")
 		src.Stderr = &out
-		f, err := read(DefaultProduction, src)
+		reloader, err := loadProduction(src)
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = f.Check(t.Context())
+		err = reloader.Check(t.Context(), checkOptions[Production])
 		if got := fmt.Sprint(&out, err); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s", text, got)
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/internal/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
-	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/edge"
 	"github.com/skein-mesh/skein/services/presence"
 	"github.com/skein-mesh/skein/services/router"
@@ -24,12 +23,7 @@ import (
 // Reloading is a fleet that can read its configuration again.
 type Reloading struct {
 	current func() *plan
-	check   func(context.Context) error
 	reloads func(*server, <-chan os.Signal) (lifecycle.Func, error)
-
-	reloader interface {
-		Reload(ctx context.Context, by string) *adminv1.ReloadResult
-	}
 }
 
 // Runner calls [Reloading.Run] with the outputs of a command.
@@ -70,20 +64,10 @@ func checkOptions[C any, P options[C]](ctx context.Context, c C) error {
 	return P(&c).plan().checkFiles(ctx)
 }
 
-func read[C any, P options[C]](defaults func() C, src conf.Source) (*Reloading, error) {
-	reloader, _, err := reload.Load[C, P](defaults, src, ownOptions[C, P])
-	if err != nil {
-		return nil, err
-	}
-	return newReloading[C, P](reloader), nil
-}
-
 func newReloading[C any, P options[C]](reloader *reload.Reloader[C]) *Reloading {
 	planOf := func(c C) *plan { return P(&c).plan() }
 	return &Reloading{
-		reloader: reloader,
-		current:  func() *plan { return planOf(reloader.Running()) },
-		check:    func(ctx context.Context) error { return reloader.Check(ctx, checkOptions[C, P]) },
+		current: func() *plan { return planOf(reloader.Running()) },
 		reloads: func(s *server, hangups <-chan os.Signal) (lifecycle.Func, error) {
 			return assembly.Start[C]{Config: reloader, Hangups: hangups}.Reloads(s.Telemetry, s.edge.Ready,
 				reload.Part(s.presence, func(c C) presence.Config { return planOf(c).presence }),
@@ -109,12 +93,6 @@ func (f *Reloading) Run(ctx context.Context, hangups <-chan os.Signal, out, stde
 	}
 	return s.run(ctx, out, reloads)
 }
-
-// Check prints the warnings of the configuration, and reads the files that it names. It starts nothing.
-func (f *Reloading) Check(ctx context.Context) error { return f.check(ctx) }
-
-// Admin returns the address of the admin port, or "".
-func (f *Reloading) Admin() string { return f.current().Admin }
 
 // checkFiles reads the secrets and the certificates, and checks the addresses of the handlers.
 func (p *plan) checkFiles(ctx context.Context) error {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/conf"
+	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/internal/token"
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
@@ -21,6 +22,7 @@ import (
 type changing struct {
 	*Reloading
 
+	reloader      *reload.Reloader[Config]
 	t             *testing.T
 	address, file string
 	keys          string
@@ -45,10 +47,12 @@ func startChanging(t *testing.T, text string) *changing {
 	f.write(f.keys, oldSecret+"\n"+newSecret)
 	f.write(f.file, text+"\n...")
 	var err error
-	f.Reloading, err = read(Default, conf.Source{Args: []string{"--config", f.file, "--listen", "127.0.0.1:0"}, Getenv: func(string) string { return "" }})
+	src := conf.Source{Args: []string{"--config", f.file, "--listen", "127.0.0.1:0"}, Getenv: func(string) string { return "" }}
+	f.reloader, _, err = reload.Load(Default, src, ownOptions[Config])
 	if err != nil {
 		t.Fatal(err)
 	}
+	f.Reloading = newReloading(f.reloader)
 	ctx, cancel := context.WithCancel(context.Background())
 	r, w := io.Pipe()
 	go func() { w.CloseWithError(f.Run(ctx, nil, w, io.Discard)) }()

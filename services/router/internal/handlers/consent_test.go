@@ -28,7 +28,7 @@ func consenting(t *testing.T, code int, body string) *world {
 	w := &world{t: t}
 	var err error
 	deps := Deps{Meter: telemetry.Nop().Meter, Log: slog.New(slog.NewTextHandler(&w.log, nil))}
-	if w.Proxy, err = New(cfg, deps); err != nil {
+	if w.Proxy, err = newWithConfig(cfg, deps); err != nil {
 		t.Fatal(err)
 	}
 	return w

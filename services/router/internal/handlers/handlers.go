@@ -117,21 +117,8 @@ type Proxy struct {
 	unansweredLog loglimit.Limiter
 }
 
-// New returns a proxy. It connects to a backend at the first call or health check. cfg
-// must be valid, unless [Deps.Routes] takes its place.
-func New(cfg Config, deps Deps) (*Proxy, error) {
-	if deps.Routes == nil {
-		topics, err := namespace.NewSet(cfg.Effective())
-		if err != nil {
-			return nil, err
-		}
-		fixed, err := NewRoutes(cfg, topics, nil)
-		if err != nil {
-			return nil, err
-		}
-		deps.Routes = func() *Routes { return fixed }
-	}
-
+// New returns a proxy. It connects to a backend at the first call or health check.
+func New(deps Deps) (*Proxy, error) {
 	mistakes := &recentMistakes{log: deps.Log, recent: map[sightingKey]*sightings{}}
 	all := &backends{deps: deps, mistakes: mistakes, byTarget: map[string]*heldBackend{}}
 	m, err := newMetrics(deps.Meter, all.has)

@@ -123,7 +123,7 @@ func inWorld(t *testing.T, calls int, all []namespace.Namespace, test func(t *te
 			all[i].SetDefaults()
 		}
 		var err error
-		w.Proxy, err = New(Config{
+		w.Proxy, err = newWithConfig(Config{
 			Settings: namespace.Settings{Namespaces: all, ConnectHandler: "passthrough:///connect:1", ConnectTimeout: time.Second},
 			Calls:    calls,
 		}, Deps{
@@ -241,4 +241,19 @@ func (w *world) outcomes() (calls map[string]int64, inFlight int64) {
 		}
 	}
 	return calls, inFlight
+}
+
+// newWithConfig returns a proxy whose routes never change.
+func newWithConfig(cfg Config, deps Deps) (*Proxy, error) {
+	topics, err := namespace.NewSet(cfg.Effective())
+	if err != nil {
+		return nil, err
+	}
+	routes, err := NewRoutes(cfg, topics, nil)
+	if err != nil {
+		return nil, err
+	}
+
+	deps.Routes = func() *Routes { return routes }
+	return New(deps)
 }

@@ -49,7 +49,7 @@ func withWeb(t *testing.T, serve http.HandlerFunc) (*world, *httptest.Server) {
 	}}
 	w := &world{t: t}
 	var err error
-	if w.Proxy, err = New(cfg, Deps{Meter: telemetry.Nop().Meter, Log: slog.New(slog.NewTextHandler(&w.log, nil))}); err != nil {
+	if w.Proxy, err = newWithConfig(cfg, Deps{Meter: telemetry.Nop().Meter, Log: slog.New(slog.NewTextHandler(&w.log, nil))}); err != nil {
 		t.Fatal(err)
 	}
 	return w, server

@@ -54,7 +54,7 @@ func (o *observed) startRouter(w *world, name string) (edge *callstream.Client, 
 		{Topics: "room:*", Join: namespace.JoinOpen, Push: namespace.PushHandler, Handler: target},
 	}
 	rooms[0].SetDefaults()
-	p, err := New(Config{Settings: namespace.Settings{Namespaces: rooms}, Calls: o.calls}, Deps{
+	p, err := newWithConfig(Config{Settings: namespace.Settings{Namespaces: rooms}, Calls: o.calls}, Deps{
 		Dial: Dial(telemetry.Nop(), grpc.WithContextDialer(w.dial)), Meter: noop.Meter{}, Log: slog.New(slog.DiscardHandler),
 		Publish: func(_ context.Context, b *meshv1.Broadcast, _ callstream.Keys, done func(string, error)) {
 			o.locked(func() { o.published[b.GetEvent()]++ })

@@ -58,7 +58,7 @@ func (r *reloading) use(target string, headers ...string) {
 
 func (r *reloading) build(dial func(context.Context, string) (net.Conn, error)) {
 	var err error
-	r.Proxy, err = New(Config{}, Deps{
+	r.Proxy, err = New(Deps{
 		Routes: r.current.Load, Meter: telemetry.Nop().Meter, Log: slog.New(slog.DiscardHandler),
 		Dial: func(target string, headers grpc.DialOption) (*grpc.ClientConn, error) {
 			r.dials.Add(1)

@@ -39,7 +39,7 @@ func proxyFor(t *testing.T, target string, cfg Config, deps Deps) *world {
 	w := &world{t: t}
 	deps.Meter, deps.Log = telemetry.Nop().Meter, slog.New(slog.NewTextHandler(&w.log, nil))
 	var err error
-	if w.Proxy, err = New(cfg, deps); err != nil {
+	if w.Proxy, err = newWithConfig(cfg, deps); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(w.backend(target).close)
