@@ -75,7 +75,7 @@ func TestEveryKindOfExcessIsFoundBeforeDecoding(t *testing.T) {
 		},
 		"the publishes of an edge": {many("\x1a\x00"), &meshv1.AttachRequest{}, "more than 50000"},
 	} {
-		err := newCodec().Unmarshal(pieces(c.data, 16<<10-1), c.into)
+		err := grpccall.NewCodec().Unmarshal(pieces(c.data, 16<<10-1), c.into)
 		if (err == nil) != (c.want == "") || err != nil && (!strings.Contains(err.Error(), c.want) || proto.Size(c.into) > 0) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}

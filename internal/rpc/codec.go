@@ -24,9 +24,6 @@ func init() { //nolint:gochecknoinits // gRPC allows no later time
 	}
 }
 
-// newCodec returns the codec for messages from outside the fleet.
-func newCodec() encoding.CodecV2 { return grpccall.NewCodec() }
-
 // serverCodec lets a server respond to a rejected request with INVALID_ARGUMENT. gRPC reports
 // every error of a codec as INTERNAL. So the request stays empty, and an unknown field
 // carries the error to [rejectUnary] or [rejectStream].

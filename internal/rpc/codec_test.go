@@ -19,7 +19,7 @@ import (
 // read returns a function that decodes a list with copies of one element.
 func read(element string, size int) func() error {
 	data := mem.BufferSlice{mem.SliceBuffer(bytes.Repeat([]byte(element), size/len(element)))}
-	return func() error { return newCodec().Unmarshal(data, new(structpb.ListValue)) }
+	return func() error { return grpccall.NewCodec().Unmarshal(data, new(structpb.ListValue)) }
 }
 
 // nested returns a list that contains the list content at some depth.
@@ -70,7 +70,7 @@ func TestNestedElementsAreCounted(t *testing.T) {
 		"too deep":      {nested(bytes.Repeat([]byte(sentence), limits.Elements), grpccall.MaxDepth), "too deeply"},
 		"not protobuf":  {nested(bytes.Repeat([]byte{0xff}, 4*limits.Elements), 3), "cannot parse"},
 	} {
-		err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.value)}, new(structpb.ListValue))
+		err := grpccall.NewCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.value)}, new(structpb.ListValue))
 		if (err == nil) != (c.wrong == "") || err != nil && !strings.Contains(err.Error(), c.wrong) {
 			t.Errorf("%s: got %v, want %q", name, err, c.wrong)
 		}
@@ -92,7 +92,7 @@ func TestCopiesOfLargeMessagesDoNotAccumulate(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	for range 8 {
-		if err := newCodec().Unmarshal(data, new(structpb.Value)); err != nil {
+		if err := grpccall.NewCodec().Unmarshal(data, new(structpb.Value)); err != nil {
 			t.Fatal(err)
 		}
 	}

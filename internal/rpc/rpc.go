@@ -66,7 +66,7 @@ func NewServerWithHealth(tel *telemetry.Telemetry, log *slog.Logger, extra ...gr
 	server := grpc.NewServer(append([]grpc.ServerOption{
 		grpc.MaxRecvMsgSize(MaxMessageSize),
 		grpc.MaxSendMsgSize(MaxMessageSize),
-		grpc.ForceServerCodecV2(serverCodec{newCodec()}),
+		grpc.ForceServerCodecV2(serverCodec{grpccall.NewCodec()}),
 		grpc.ChainUnaryInterceptor(grpccall.LimitUnaryErrors, rejectUnary),
 		grpc.ChainStreamInterceptor(grpccall.LimitStreamErrors, grpccall.TraceOpening(tel.Tracer), rejectStream),
 		grpc.InitialWindowSize(streamWindow),
@@ -142,7 +142,7 @@ func Dial(address string, extra ...grpc.DialOption) (*grpc.ClientConn, error) {
 func DialBackend(target, serviceConfig string, extra ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return Dial(target, append([]grpc.DialOption{
 		grpc.WithDefaultServiceConfig(serviceConfig),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec())),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(grpccall.NewCodec())),
 		// On Linux, this timeout also applies to TCP.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Minute, Timeout: 5 * time.Second}),
 	}, extra...)...)

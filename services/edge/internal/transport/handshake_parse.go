@@ -11,10 +11,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
-// ParseVersion returns the serializer for the parameter vsn, and whether it is supported.
-func ParseVersion(vsn string, given bool) (phx.Version, bool) { return phx.ParseVersion(vsn, given) }
-
-// ParamsVersion calls [ParseVersion] with the parameter vsn. If it is repeated, the last
+// ParamsVersion calls [phx.ParseVersion] with the parameter vsn. If it is repeated, the last
 // value is used, as in Phoenix. Lists and maps, such as vsn[]=2.0.0, are not supported.
 func ParamsVersion(params url.Values) (phx.Version, bool) {
 	for name := range params {
@@ -25,9 +22,9 @@ func ParamsVersion(params url.Values) (phx.Version, bool) {
 
 	given := params["vsn"]
 	if len(given) == 0 {
-		return ParseVersion("", false)
+		return phx.ParseVersion("", false)
 	}
-	return ParseVersion(given[len(given)-1], true)
+	return phx.ParseVersion(given[len(given)-1], true)
 }
 
 var errParams = errors.New("the query is not percent-encoded UTF-8")
@@ -55,11 +52,6 @@ func ParseParams(query string) (url.Values, error) {
 	return params, nil
 }
 
-// BearerToken returns the token in a subprotocol base64url.bearer.phx.TOKEN, and whether it has this form.
-func BearerToken(subprotocol string) (token string, ok bool, err error) {
-	return phx.BearerToken(subprotocol)
-}
-
 // Subprotocols contains the values of Sec-WebSocket-Protocol.
 type Subprotocols struct {
 	Offered []string // without the element that contains the token
@@ -70,7 +62,7 @@ type Subprotocols struct {
 func ParseSubprotocols(lines []string) (Subprotocols, error) {
 	var s Subprotocols
 	for p := range HeaderList(lines) {
-		token, ok, err := BearerToken(p)
+		token, ok, err := phx.BearerToken(p)
 		switch {
 		case err != nil:
 			return Subprotocols{}, err

@@ -95,7 +95,7 @@ func TestBearerToken(t *testing.T) {
 		{"Base64url.bearer.phx.YQ", "", false, false},
 		{"", "", false, false},
 	} {
-		got, ok, err := transport.BearerToken(tt.subprotocol)
+		got, ok, err := phx.BearerToken(tt.subprotocol)
 		if got != tt.want || ok != tt.ok || (err != nil) != tt.fails {
 			t.Errorf("%q: %q, %t, %v", tt.subprotocol, got, ok, err)
 		}
@@ -276,7 +276,7 @@ func FuzzBearerToken(f *testing.F) {
 			return
 		}
 		for _, e := range []*base64.Encoding{base64.StdEncoding, base64.RawStdEncoding, base64.URLEncoding, base64.RawURLEncoding} {
-			got, ok, err := transport.BearerToken("base64url.bearer.phx." + e.EncodeToString([]byte(token)))
+			got, ok, err := phx.BearerToken("base64url.bearer.phx." + e.EncodeToString([]byte(token)))
 			if got != token || !ok || err != nil {
 				t.Fatalf("got %q, %t, %v", got, ok, err)
 			}

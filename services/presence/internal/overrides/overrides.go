@@ -57,10 +57,6 @@ func wrong(kind Kind, format string, args ...any) error {
 	return &Error{kind, fmt.Sprintf(format, args...)}
 }
 
-// Compare is negative if a is older than b, positive if it is newer, and 0 if both are
-// the same version. Empty overrides are the oldest.
-func Compare(a, b *fleetv1.Overrides) int { return choice.Compare(a, b) }
-
 // Check validates overrides from the network. Empty overrides are valid.
 func Check(o *fleetv1.Overrides) error {
 	if proto.Size(o) == 0 {
@@ -303,7 +299,7 @@ func Holds(req *fleetv1.OverrideRequest, o *fleetv1.Overrides) bool {
 func Kept(o *fleetv1.Overrides, edges []*fleetv1.Edge) int {
 	n := 0
 	for _, e := range edges {
-		if Compare(e.GetOverrides(), o) >= 0 {
+		if choice.Compare(e.GetOverrides(), o) >= 0 {
 			n++
 		}
 	}

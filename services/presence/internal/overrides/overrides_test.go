@@ -240,7 +240,7 @@ func TestNextIsAlwaysValid(t *testing.T) {
 				continue
 			case overrides.Check(next) != nil:
 				t.Fatalf("%v: %v", next, overrides.Check(next))
-			case next != latest && overrides.Compare(next, latest) <= 0:
+			case next != latest && choice.Compare(next, latest) <= 0:
 				t.Fatalf("%v is not later than %v", next, latest)
 			}
 			latest = next
@@ -263,7 +263,7 @@ func TestLatestIsTheSameEverywhere(t *testing.T) {
 		latest := func(list []*fleetv1.Overrides) *fleetv1.Overrides {
 			var last *fleetv1.Overrides
 			for _, o := range list {
-				if overrides.Compare(o, last) > 0 {
+				if choice.Compare(o, last) > 0 {
 					last = o
 				}
 			}

@@ -11,7 +11,6 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
-	"github.com/skein-mesh/skein/services/presence/internal/overrides"
 )
 
 // hintLease is how long hints are valid without a new step of the planner.
@@ -93,7 +92,7 @@ func (b *fleetState) storeReport(stream uint64, e *fleetv1.Edge) error {
 	defer b.mu.Unlock()
 	defer b.notifyIfReportsChanged()
 
-	order := overrides.Compare(e.GetOverrides(), b.overrides)
+	order := choice.Compare(e.GetOverrides(), b.overrides)
 	if order == 0 {
 		e.Overrides = b.overrides // one shared copy for all reports
 	}

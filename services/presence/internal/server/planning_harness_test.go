@@ -11,11 +11,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/cluster"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
-	"github.com/skein-mesh/skein/services/presence/internal/overrides"
 	"github.com/skein-mesh/skein/services/presence/internal/server"
 )
 
@@ -260,7 +260,7 @@ func (l *fakeEdge) take(answer *meshv1.ReportResponse) bool {
 	if h := answer.GetHint(); h != nil && (l.now.GetPlanner() == "" || answer.GetInstance() <= l.now.GetPlanner()) {
 		l.follow(answer.GetInstance(), h)
 	}
-	if overrides.Compare(answer.GetOverrides(), l.now.GetOverrides()) > 0 {
+	if choice.Compare(answer.GetOverrides(), l.now.GetOverrides()) > 0 {
 		l.now.Overrides = answer.GetOverrides()
 		return true
 	}

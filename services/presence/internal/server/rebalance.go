@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/cluster"
 	"github.com/skein-mesh/skein/internal/pump"
 	meshrpc "github.com/skein-mesh/skein/internal/rpc"
@@ -157,7 +158,7 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 	waited := false
 	for {
 		edges, _, changed := s.fleetState.snapshot()
-		if latest := s.fleetState.latest(); overrides.Compare(latest, given) > 0 {
+		if latest := s.fleetState.latest(); choice.Compare(latest, given) > 0 {
 			if !overrides.Holds(req, latest) {
 				return nil, status.Errorf(codes.Aborted, "presence: %s accepted another command at the same time, which replaced this one; check the status and repeat the command",
 					latest.GetInstance())
