@@ -1,6 +1,7 @@
 package cli
 
 import (
+	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/manual"
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/internal/project"
@@ -207,6 +207,9 @@ func configDocs() string {
 	return b.String()
 }
 
+//go:embed manual/options.md.txt
+var aboutOptions string
+
 // configCatalog is docs/configuration.md.
 func configCatalog() string {
 	var programs []conf.Program
@@ -214,14 +217,5 @@ func configCatalog() string {
 		programs = append(programs, conf.Program{Name: c.name, Configs: []conf.Config{c.config}})
 	}
 	reader := conf.Program{Name: "outbox", Configs: []conf.Config{new(outbox.Default()), defaults()}, NoFile: true}
-	return manual.Options(append(programs, reader))
-}
-
-// commandDocs is docs/reference/commands.md.
-func commandDocs(root *cobra.Command) string {
-	var servers []manual.Server
-	for _, c := range configurations() {
-		servers = append(servers, manual.Server{Command: c.command, Name: c.name, Flags: conf.Flags(c.config)})
-	}
-	return manual.Commands(root, servers)
+	return aboutOptions + conf.Catalog(append(programs, reader)...)
 }

@@ -1,4 +1,4 @@
-package manual
+package cli
 
 import (
 	"cmp"
@@ -16,26 +16,19 @@ import (
 )
 
 var (
-	//go:embed commands.md.txt
+	//go:embed manual/commands.md.txt
 	aboutCommands string
 
-	//go:embed servers.md.txt
+	//go:embed manual/servers.md.txt
 	aboutServers string
 )
 
-// Server is a program or a command whose flags are in the list of [Options].
-type Server struct {
-	Command string // as users type it
-	Name    string // in the list of options
-	Flags   *pflag.FlagSet
-}
-
-// Commands returns docs/reference/commands.md.
-func Commands(root *cobra.Command, servers []Server) string {
+// commandDocs is docs/reference/commands.md.
+func commandDocs(root *cobra.Command) string {
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultVersionFlag()
 	root.InitDefaultHelpFlag()
-	page := &commandPage{servers: servers}
+	page := &commandPage{servers: configurations()}
 	groups := slices.Concat(root.Groups(), []*cobra.Group{{Title: "Other commands"}})
 
 	page.text.WriteString(aboutCommands)
@@ -53,7 +46,7 @@ func Commands(root *cobra.Command, servers []Server) string {
 
 type commandPage struct {
 	text    strings.Builder
-	servers []Server
+	servers []configured
 }
 
 // subcommands returns the commands of a group that the help of their parent shows.
@@ -103,7 +96,7 @@ func (p *commandPage) command(cmd *cobra.Command) {
 		p.text.WriteString("\n")
 		p.flags(own)
 	}
-	if i := slices.IndexFunc(p.servers, func(s Server) bool { return s.Command == cmd.CommandPath() }); i >= 0 {
+	if i := slices.IndexFunc(p.servers, func(s configured) bool { return s.command == cmd.CommandPath() }); i >= 0 {
 		p.text.WriteString("\nLike [the programs of a fleet](#the-programs-of-a-fleet), it has the flag `--config` " +
 			"and the subcommands `check`, `healthcheck` and `reload`.\n")
 		p.options(p.servers[i])
@@ -139,17 +132,17 @@ func (p *commandPage) description(cmd *cobra.Command) {
 func (p *commandPage) services(root *cobra.Command) {
 	p.text.WriteString(aboutServers)
 	for _, server := range p.servers {
-		if !strings.HasPrefix(server.Command, root.Name()+" ") {
-			fmt.Fprintf(&p.text, "\n### %s\n", server.Command)
+		if !strings.HasPrefix(server.command, root.Name()+" ") {
+			fmt.Fprintf(&p.text, "\n### %s\n", server.command)
 			p.options(server)
 		}
 	}
 }
 
 // options only names the flags of a server by subject, because the list of options explains them.
-func (p *commandPage) options(server Server) {
+func (p *commandPage) options(server configured) {
 	var names []string
-	for _, f := range visible(server.Flags) {
+	for _, f := range visible(conf.Flags(server.config)) {
 		if f.Name != "config" { // is no option
 			names = append(names, f.Name)
 		}
@@ -157,7 +150,7 @@ func (p *commandPage) options(server Server) {
 	slices.Sort(names)
 
 	fmt.Fprintf(&p.text, "\nEach subject leads to the explanation of its flags, in the rows that name `%s`.\n\n",
-		server.Name)
+		server.name)
 	p.text.WriteString(display.TableHead("Subject", "Flags"))
 	for subject, flags := range conf.BySubject(names) {
 		link := fmt.Sprintf("[%s](../configuration.md#%s)", subject, anchor(subject))
@@ -204,4 +197,9 @@ func visible(set *pflag.FlagSet) []*pflag.Flag {
 		}
 	})
 	return flags
+}
+
+// anchor returns GitHub's name for a heading of words and commas.
+func anchor(title string) string {
+	return strings.NewReplacer(",", "", " ", "-").Replace(strings.ToLower(title))
 }
