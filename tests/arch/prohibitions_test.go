@@ -88,4 +88,4 @@ func TestOnlyTestsImportTheirHelpers(t *testing.T) {
 }
 
 // helpers are for tests, like all packages whose name ends with "test".
-var helpers = []string{"tests", "internal/testkit", "cmd/skein/internal/golden"}
+var helpers = []string{"tests", "internal/testkit"}

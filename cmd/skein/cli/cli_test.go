@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/golden"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/internal/rpc"
 	"github.com/skein-mesh/skein/internal/telemetry"
+	"github.com/skein-mesh/skein/internal/testkit"
 	"github.com/skein-mesh/skein/pkg/version"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -47,14 +47,14 @@ func skein(t *testing.T, env map[string]string, stdin string, args ...string) re
 // idleRoot returns all commands, for tests that run none.
 func idleRoot() *cobra.Command { return newRoot(&output.Printer{}, &command.Client{}, &command.Env{}) }
 
-// compare is [golden.Compare]; what differs from run to run is replaced first, as
+// compare is [testkit.CompareFile]; what differs from run to run is replaced first, as
 // replace says.
 func compare(t *testing.T, name, got string, replace ...string) {
 	t.Helper()
 	for i := 0; i+1 < len(replace); i += 2 {
 		got = regexp.MustCompile(replace[i]).ReplaceAllString(got, replace[i+1])
 	}
-	golden.Compare(t, name, got)
+	testkit.CompareFile(t, name, got)
 }
 
 // serve runs a gRPC server on the loopback until the test ends.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"pgregory.net/rapid"
 
-	"github.com/skein-mesh/skein/cmd/skein/internal/golden"
+	"github.com/skein-mesh/skein/internal/testkit"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -67,7 +67,7 @@ func TestRender(t *testing.T) {
 		"empty.txt":  {newHistory(), screen{width: 80, height: 24}},
 		"bad.txt":    {disagreeing, screen{width: 80, height: 24}},
 	} {
-		golden.Compare(t, name, c.h.render(c.s)+"\n")
+		testkit.CompareFile(t, name, c.h.render(c.s)+"\n")
 	}
 }
 

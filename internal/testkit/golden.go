@@ -1,6 +1,4 @@
-// Package golden compares what tests print with files. It is imported by tests
-// only.
-package golden
+package testkit
 
 import (
 	"os"
@@ -8,9 +6,9 @@ import (
 	"testing"
 )
 
-// Compare fails t if got is not what the named file of testdata holds;
+// CompareFile fails t if got is not what the named file of testdata holds;
 // SKEIN_UPDATE=1 writes the file instead.
-func Compare(t *testing.T, name, got string) {
+func CompareFile(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if os.Getenv("SKEIN_UPDATE") != "" {
