@@ -12,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// TestCanaryFollowsEndpointDiscovery tries a green edge whose weight the load balancer gets as Envoy would.
+// TestCanaryFollowsEndpointDiscovery tries green edges whose weights the load balancer gets as Envoy would.
 func TestCanaryFollowsEndpointDiscovery(t *testing.T) {
 	t.Parallel()
 	const clients = 100
@@ -34,19 +34,26 @@ func TestCanaryFollowsEndpointDiscovery(t *testing.T) {
 		return green, string(out), err
 	}
 
-	bad, out, err := canary("--connect", "token", "--token-secrets", keyFile(t))
-	if err == nil || !strings.Contains(out, "token_missing") {
-		t.Fatalf("got %v, want a failure because of token_missing:\n%s", err, out)
+	rejected := func(reason string, flags ...string) {
+		bad, out, err := canary(flags...)
+		if err == nil || !strings.Contains(out, reason) {
+			t.Fatalf("got %v, want a failure because of %s:\n%s", err, reason, out)
+		}
+
+		f.awaitConnections(t, clients)
+		bad.Stop(t)
+		process.Eventually(t, timeout, "green has gone", func() bool { return len(f.counts(t)) == 3 })
 	}
-	f.awaitConnections(t, clients)
-	bad.Stop(t)
-	process.Eventually(t, timeout, "green has gone", func() bool { return len(f.counts(t)) == 3 })
+
+	// One green fails by its counts, and one by its options, which tests/cluster cannot get from a real program.
+	rejected("token_missing", "--connect", "token", "--token-secrets", keyFile(t))
+	rejected(`["*"].history.size`, "--namespaces", `[{topics: "*", join: open, push: relay, history: {size: 10}}]`)
 
 	if _, out, err := canary(); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
 	}
 	f.awaitConnections(t, clients)
-	if got := f.counts(t)["edge-5"]; got < 15 || got > 20 {
+	if got := f.counts(t)["edge-6"]; got < 15 || got > 20 {
 		t.Errorf("green has %d of %d clients, want about 20", got, s.joined())
 	}
 }

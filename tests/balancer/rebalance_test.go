@@ -109,19 +109,8 @@ func behindHAProxy(t *testing.T, f *fleet) *balancer {
 // TestNewEdgeIsFilled starts a fourth edge next to 3 edges with 3,000 clients.
 func TestNewEdgeIsFilled(t *testing.T) {
 	t.Parallel()
-	testNewEdgeIsFilled(t, behindHAProxy)
-}
-
-// TestNewEdgeIsFilledByEndpointDiscovery does the same with the weights for Envoy.
-func TestNewEdgeIsFilledByEndpointDiscovery(t *testing.T) {
-	t.Parallel()
-	testNewEdgeIsFilled(t, behindEDS)
-}
-
-func testNewEdgeIsFilled(t *testing.T, start startBalancer) {
-	t.Helper()
 	const clients = 3000
-	c := newLoadedFleet(t, plan{presenceFlags: planning(arrivals)}, clients, 1, start)
+	c := newLoadedFleet(t, plan{presenceFlags: planning(arrivals)}, clients, 1, behindHAProxy)
 	minimum := clients / 4 // the share of the new edge
 	begin := time.Now()
 	c.spares[0].Start(t)

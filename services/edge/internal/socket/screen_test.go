@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/socket"
@@ -324,7 +326,8 @@ func TestSlowHeadIsCutOff(t *testing.T) {
 
 func TestSocketsPerAddress(t *testing.T) {
 	onEngines(t, func(t *testing.T, e mode) {
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Addresses: perAddress(2)})
+		rejected := steps.NewRecent(slog.New(slog.DiscardHandler))
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Addresses: perAddress(2), Rejected: rejected})
 		first, second := dial(t, s), dial(t, s)
 		first.text("a")
 		first.expect("a")
@@ -333,6 +336,10 @@ func TestSocketsPerAddress(t *testing.T) {
 		if resp, _ := call(t, s, hello); resp.StatusCode != http.StatusTooManyRequests {
 			t.Errorf("the third got %s", resp.Status)
 		}
+		if got := rejected.Totals("socket refused"); got["address"] != 1 { // a canary judges by these totals
+			t.Errorf("got the rejections %v, want one for the address", got)
+		}
+
 		_ = first.Close()
 		eventually(t, "the first socket is closed", func() bool { return s.Count() == 1 })
 		dial(t, s).text("a")
