@@ -1,6 +1,6 @@
 // Package compose tests deploy/compose with a real container engine. It uses the compose
-// file and the Dockerfiles of the repository. Standard phoenix.js clients, with the npm
-// packages of tests/phoenixjs, connect through the published port of HAProxy.
+// file and the Dockerfiles of the repository. The clients are skein verify, and Chromium with
+// the npm packages of tests/phoenixjs.
 //
 // The tests of the projects of skein init give the engine a network
 // of its own, where they run the commands of the manual with their fixed ports.

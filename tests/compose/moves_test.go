@@ -39,6 +39,12 @@ func (m *machine) closeClients(t *testing.T, minimum int) {
 	}
 }
 
+// share is the state of one edge in the planner.
+type share struct {
+	Edge                string
+	Connections, Target int
+}
+
 // awaitBalance waits until a number of edges share the clients evenly. The session must have the function skein.
 func (m *machine) awaitBalance(t *testing.T, edges int) {
 	t.Helper()

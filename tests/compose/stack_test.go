@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +17,6 @@ type stack struct {
 	*engine
 
 	project string   // prefix of container names
-	address string   // address for clients
 	files   []string // compose files; later ones override earlier ones
 }
 
@@ -26,10 +24,9 @@ type stack struct {
 // test.
 func up(t *testing.T, e *engine) *stack {
 	t.Helper()
-	s := &stack{e, "skein-test", freeAddress(t), []string{folder + "/compose.yaml", "testdata/override.yaml"}}
-	e.env = append(e.env, "SKEIN_PUBLISH="+s.address, "SKEIN_PUBLISH_DASHBOARD="+freeAddress(t), "SKEIN_LOG_LEVEL=warn",
+	s := &stack{e, "skein-test", []string{folder + "/compose.yaml", "testdata/override.yaml"}}
+	e.env = append(e.env, "SKEIN_PUBLISH="+freeAddress(t), "SKEIN_PUBLISH_DASHBOARD="+freeAddress(t), "SKEIN_LOG_LEVEL=warn",
 		"SKEIN_NOFILE=4096", "SKEIN_MAX_CLIENTS=1000") // works on any machine
-	e.env = append(e.env, "MESH_SUBNET="+freeSubnet(t))
 	t.Cleanup(func() {
 		// The context of the test has already ended here.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 2*time.Minute)
@@ -44,24 +41,6 @@ func up(t *testing.T, e *engine) *stack {
 	})
 	s.compose(t, "up", "-d", "--no-build")
 	return s
-}
-
-// freeSubnet returns a subnet in which this machine has no address. A test that is killed leaves its bridge behind,
-// which would then receive the packets for the containers of the next one.
-func freeSubnet(t *testing.T) string {
-	t.Helper()
-	addresses, err := net.InterfaceAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for n := range 256 {
-		start := fmt.Sprintf("10.231.%d.", n)
-		if !slices.ContainsFunc(addresses, func(a net.Addr) bool { return strings.HasPrefix(a.String(), start) }) {
-			return start + "0/24"
-		}
-	}
-	t.Fatal("10.231.0.0/16 has no free subnet")
-	return ""
 }
 
 func (s *stack) args(args ...string) []string {
@@ -150,20 +129,6 @@ func (s *stack) agreed(t *testing.T, routers, edges int) {
 		}
 		return nil
 	})
-}
-
-// share is the state of one edge in the planner.
-type share struct {
-	Edge                string
-	Connections, Target int
-}
-
-// shares returns the state of each edge in the planner.
-func (s *stack) shares(t *testing.T) ([]share, error) {
-	t.Helper()
-	var status struct{ Plan struct{ Edges []share } }
-	err := s.skein(t, &status, "rebalance", "status")
-	return status.Plan.Edges, err
 }
 
 // freeAddress returns a loopback address with a free port.

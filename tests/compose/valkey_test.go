@@ -49,7 +49,7 @@ func filesOfReadme(t *testing.T) (files []string) {
 
 // addValkey runs the fleet with the files of the README. A history then continues after a crash of all
 // routers, and Valkey still has it after a restart.
-func addValkey(t *testing.T, s *stack, _ group) {
+func addValkey(t *testing.T, s *stack) {
 	s.importValkey(t)
 	for _, file := range filesOfReadme(t) {
 		if !slices.Contains(s.files, file) {
