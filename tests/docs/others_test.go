@@ -28,7 +28,7 @@ var elsewhere = []struct {
 	{ref{"docs/try-a-fleet.md", "docker stop"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{"docs/blue-green.md", "helm upgrade"}, "tests/kube/blue_green_test.go", "TestBlueGreen"},
 	{ref{"docs/blue-green.md", "sk rollout"}, "tests/kube/blue_green_test.go", "TestBlueGreen"},
-	{ref{"docs/blue-green.md", "edges="}, "tests/kube/bad_green_test.go", "TestBadGreen"},
+	{ref{"docs/blue-green.md", "edges="}, "tests/kube/operator_test.go", "TestRandomDeployments"},
 	{ref{"docs/kubernetes.md", "kubectl -n skein get deployment"}, "tests/kube/operator_test.go", "TestRandomDeployments"},
 	{ref{"docs/blue-green.md", "export COMPOSE_FILE"}, "tests/compose/blue_green_test.go", "TestBlueGreenPage"},
 	{ref{"docs/blue-green.md", "skein/deploy"}, "tests/compose/project_test.go", "TestProject"},

@@ -81,8 +81,8 @@ func documentedGroups(t *testing.T) []string {
 
 // groupCounts has the numbers of one group in skein rollout status.
 type groupCounts struct {
-	Name                             string
-	Edges, Ready, Connections, Moved int
+	Name                      string
+	Edges, Connections, Moved int
 }
 
 // groups returns the numbers of a group, and the sums of all named groups.

@@ -13,6 +13,8 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
+const autoscaled = "autoscaling: {enabled: true, minReplicas: 2}\n"
+
 // These programs let a script run in its own shell. The pinned tools run in another folder, so files need their paths.
 // The node cannot attach to a pod, so kubectl run waits for the exit code instead.
 // Before a command with the word in ABORT_BEFORE, it acts as an operator who aborts the rollout.

@@ -36,7 +36,6 @@ type pod struct {
 	output  process.Output
 	deleted context.Context
 	delete  context.CancelFunc
-	crashes chan struct{} // each value kills the container, which then restarts
 
 	// Guarded by the lock of the node.
 	latest   corev1.Pod // before it was deleted
@@ -45,7 +44,7 @@ type pod struct {
 }
 
 func newPod(n *node, created corev1.Pod, h host) *pod {
-	p := &pod{host: h, node: n, created: created, began: time.Now(), crashes: make(chan struct{})}
+	p := &pod{host: h, node: n, created: created, began: time.Now()}
 	p.deleted, p.delete = context.WithCancel(n.ctx)
 	return p
 }
@@ -81,22 +80,10 @@ func (p *pod) live() error {
 	p.report(false)
 	p.node.running.Go(p.probe)
 	p.node.running.Go(container.updateMounts)
-	for p.deleted.Err() == nil {
-		select {
-		case err := <-exited:
-			return fmt.Errorf("the container has exited: %w", err)
-		case <-p.deleted.Done():
-		case <-p.crashes:
-			_ = cmd.Process.Kill() // exited reports its end
-			<-exited
-
-			restarted := container.command(p.node.ctx, container.entrypoint)
-			if err := restarted.Start(); err != nil {
-				return err
-			}
-			p.node.running.Go(func() { exited <- restarted.Wait() })
-			cmd = restarted
-		}
+	select {
+	case err := <-exited:
+		return fmt.Errorf("the container has exited: %w", err)
+	case <-p.deleted.Done():
 	}
 	if p.node.ctx.Err() != nil { // the test ends
 		return <-exited
