@@ -81,16 +81,13 @@ const groupSize = 25
 // size returns the number of clients of a crowd.
 func (c crowd) size() int { return len(c) * groupSize }
 
-// prefixOf returns the prefix of the topics of a group.
-func prefixOf(group int) string { return fmt.Sprintf("presence:%d-", group) }
-
 // startCrowd connects the clients of -clients through HAProxy.
 func (f *fleet) startCrowd(t *testing.T) (c crowd) {
 	t.Helper()
 	for i := range max(1, *crowdSize/groupSize) {
 		c = append(c, traffic.Start(t, append(userFlags(t), "--resume", "--edge", balancer, "--router", addresses(f.routers, "5000"), "--topics", "6",
 			"--subscribers", fmt.Sprint(groupSize), "--rate", fmt.Sprint(groupSize),
-			"--topic-prefix", prefixOf(i))...))
+			"--topic-prefix", fmt.Sprintf("presence:%d-", i))...))
 	}
 	return c
 }
@@ -152,38 +149,26 @@ func (c phoenixCrowd) missNothing(t *testing.T, routers ...*member) {
 	}
 }
 
-// redis is a Redis server that stores histories, or a Sentinel.
-type redis struct {
-	*process.Process
-
-	port string
-}
+// redis is a Redis server that stores histories.
+type redis struct{ *process.Process }
 
 const redisPort = "6379"
 
 // startRedis starts a server that keeps each history on disk, or only in memory.
 func startRedis(t *testing.T, durable bool) redis {
 	t.Helper()
-	if durable {
-		return startRedisAt(t, redisPort, "--appendonly", "yes", "--appendfsync", "always")
-	}
-	return startRedisAt(t, redisPort)
-}
-
-func startRedisAt(t *testing.T, port string, args ...string) redis {
-	t.Helper()
 	program, err := exec.LookPath("redis-server")
 	if err != nil {
 		t.Fatal(err)
 	}
-	folder := t.TempDir()
-	config := filepath.Join(folder, "redis.conf") // a Sentinel needs a file
-	if err := os.WriteFile(config, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+
 	// The gateway has its address only after the fleet has started.
-	args = append([]string{config, "--bind", "0.0.0.0", "--protected-mode", "no", "--port", port, "--dir", folder, "--save", ""}, args...)
-	r := redis{process.New(t, "redis-"+port, program, "", args...), port}
+	args := []string{"--bind", "0.0.0.0", "--protected-mode", "no", "--port", redisPort, "--dir", t.TempDir(), "--save", ""}
+	if durable {
+		args = append(args, "--appendonly", "yes", "--appendfsync", "always")
+	}
+
+	r := redis{process.New(t, "redis", program, "", args...)}
 	r.start(t)
 	return r
 }
@@ -191,7 +176,7 @@ func startRedisAt(t *testing.T, port string, args ...string) redis {
 func (r redis) start(t *testing.T) {
 	t.Helper()
 	r.Launch(t)
-	listens(t, r.Process, "127.0.0.1:"+r.port)
+	listens(t, r.Process, "127.0.0.1:"+redisPort)
 }
 
 // signal sends a signal that does not end the server.

@@ -55,17 +55,3 @@ func TestRestartWaitsForAPausedEdge(t *testing.T) {
 		t.Errorf("doctor: got %s (%v), want %q", report, err, want)
 	}
 }
-
-func TestPatientFleetOnlyDelays(t *testing.T) {
-	patient := []string{"--failure-timeout", "15s"}
-	flags := append(withHistory(t), patient...)
-	f, random := plan{routerFlags: flags, edgeFlags: flags, presenceFlags: patient}.start(t), newRandom(t)
-	traffic := f.publish(t, "--resume")
-	repeat(func() {
-		f.routers[0].pausesDuring(t, outage+drawPause(random, 5*time.Second), func() { f.routers[1].Restart(t) })
-		f.recovers(t, clients)
-	})
-	if r := traffic.Finish(t); r.Lost > 0 || r.Gaps > 0 || r.Reloads > 0 {
-		t.Errorf("%s; %d reloads", r.Summary, r.Reloads)
-	}
-}

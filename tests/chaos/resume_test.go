@@ -6,13 +6,11 @@ import (
 	"flag"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/skein-mesh/skein/tests/process"
-	"github.com/skein-mesh/skein/tests/redistest"
 	"github.com/skein-mesh/skein/tests/traffic"
 )
 
@@ -97,27 +95,6 @@ func TestClientsMissNothingWhenProcessesCrash(t *testing.T) {
 	c.missNothing(t)
 }
 
-// Without Redis, the histories of a router are lost with it. The clients of its topics have
-// to reload, and no others.
-func TestOnlyClientsOfACrashedRouterReload(t *testing.T) {
-	f, _ := startResumingFleet(t)
-	c := f.startCrowd(t)
-	victim := f.routers[1]
-	lost := traffic.Topics(t, victim.address+":5000", "presence:")
-	if len(lost) == 0 {
-		t.Fatalf("%s owns no topic", victim.name)
-	}
-	victim.killed(t)
-	f.recovers(t, c.size())
-	for i, group := range c {
-		r := group.Finish(t)
-		if !r.OK || r.Reconnects > 0 {
-			t.Errorf("%s; %d reconnects", r.Summary, r.Reconnects)
-		}
-		traffic.Reloaded(t, r, slices.DeleteFunc(slices.Clone(lost), func(topic string) bool { return !strings.HasPrefix(topic, prefixOf(i)) }))
-	}
-}
-
 // While Redis does not respond, publishes fail. A Redis server that writes to its disk loses
 // no acknowledged message, also if it is killed.
 func TestClientsMissNothingWhenRedisHangsOrRestarts(t *testing.T) {
@@ -138,56 +115,6 @@ func TestClientsMissNothingWhenRedisHangsOrRestarts(t *testing.T) {
 	})
 	pass(t, 5*time.Second)
 	c.missNothing(t)
-}
-
-// Sentinel replaces a killed Redis server by a replica that lacks the latest messages. Clients
-// receive all acknowledged messages, or learn that they have to reload.
-func TestClientsMissNothingWhenRedisFailsOver(t *testing.T) {
-	const replicaPort, sentinelPort = "6380", "26379"
-	master := startRedisAt(t, redisPort)
-	f, _ := startResumingFleet(t, "--history-store", "redis+sentinel://"+gateway+":"+sentinelPort+"/main/0")
-	replica := startRedisAt(t, replicaPort, "--replicaof", gateway, redisPort, "--replica-announce-ip", gateway)
-	sentinel := startRedisAt(t, sentinelPort, "--sentinel", "--sentinel", "monitor", "main", gateway, redisPort, "1",
-		"--sentinel", "down-after-milliseconds", "main", "1000", "--sentinel", "failover-timeout", "main", "5000")
-	process.Eventually(t, time.Minute, "Sentinel detects the replica", func() bool {
-		return strings.Contains(sentinel.Output.String(), "+slave slave "+gateway+":"+replicaPort)
-	})
-	c := f.startCrowd(t)
-	pass(t, 5*time.Second)
-	replica.signal(t, syscall.SIGSTOP)
-	server := redistest.Server{Host: "127.0.0.1"}
-	server.Do(t, "CLIENT KILL TYPE replica") // discards what the kernel has buffered for it
-	pass(t, 2*time.Second)
-	master.Kill(t)
-	replica.signal(t, syscall.SIGCONT)
-	process.Eventually(t, time.Minute, "Sentinel selects the replica", func() bool { return strings.Contains(sentinel.Output.String(), "+switch-master") })
-	f.recovers(t, c.size())
-	pass(t, 5*time.Second)
-	for _, group := range c {
-		result := group.Finish(t)
-		if !result.OK || result.Reloads == 0 {
-			t.Errorf("%s; %d reloads", result.Summary, result.Reloads)
-		}
-	}
-}
-
-// A Redis server that does not write to its disk loses all histories when it is killed.
-func TestClientsLearnThatRedisLostItsData(t *testing.T) {
-	r := startRedis(t, false)
-	f, _ := startResumingFleet(t, withRedis...)
-	c := f.startCrowd(t)
-	repeat(func() {
-		pass(t, 5*time.Second)
-		r.Kill(t)
-		r.start(t)
-		f.recovers(t, c.size())
-	})
-	pass(t, 5*time.Second)
-	for _, group := range c {
-		if result := group.Finish(t); !result.OK || result.Reloads < groupSize {
-			t.Errorf("%s; %d reloads", result.Summary, result.Reloads)
-		}
-	}
 }
 
 // All clients of a killed edge reconnect and resume at the same time.

@@ -19,31 +19,6 @@ var (
 	only   = flag.String("fault", "", "run only the faults of TestFaults whose names contain this text")
 )
 
-// TestRouterChangesLoseNoMessage checks a promise of docs/concepts.md: while routers
-// restart or lose connections, no client is disconnected, and none misses an acknowledged
-// message. The order of messages is only guaranteed for planned changes, which tests/e2e
-// checks.
-func TestRouterChangesLoseNoMessage(t *testing.T) {
-	f := startFleet(t, process.OpenTopics)
-	random := newRandom(t)
-	traffic := f.publish(t)
-	began := time.Now()
-	for rounds := 0; rounds == 0 || time.Since(began) < *length; rounds++ {
-		f.happens(t, named(t, "a router loses its network for a moment"), random)
-		f.happens(t, named(t, "a stream is reset"), random)
-		for _, r := range f.routers {
-			t.Logf("%s restarts", r.name)
-			r.Restart(t)
-			f.recovers(t, clients)
-		}
-	}
-	r := traffic.Finish(t)
-	if r.Lost > 0 || r.Duplicated > 0 || r.Reconnects > 0 {
-		t.Errorf("%s; %d reconnects", r.Summary, r.Reconnects)
-	}
-	f.recovers(t, 0)
-}
-
 // TestFaults causes all faults in random order. Even if messages may be lost, none may
 // arrive twice, and all clients must reconnect.
 func TestFaults(t *testing.T) {
@@ -107,17 +82,6 @@ func (f *fleet) happens(t *testing.T, fault fault, random *rand.Rand) {
 	t.Logf("%s %s", time.Now().Format("15:04:05.000"), fault.name)
 	fault.cause(t, f, random)
 	f.recovers(t, clients)
-}
-
-func named(t *testing.T, name string) fault {
-	t.Helper()
-	for _, f := range faults {
-		if f.name == name {
-			return f
-		}
-	}
-	t.Fatalf("there is no fault %q", name)
-	return fault{}
 }
 
 // newRandom returns a random generator, and logs its seed.

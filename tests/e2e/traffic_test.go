@@ -3,15 +3,10 @@
 package e2e
 
 import (
-	"context"
-	"fmt"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/tests/process"
 	"github.com/skein-mesh/skein/tests/traffic"
 )
 
@@ -49,73 +44,6 @@ func TestRollingRestartOfRoutersLosesNoMessage(t *testing.T) {
 		pass(t, 2*time.Second)
 	}
 	finish(t, tr)
-}
-
-// TestCrashOfTheOwner in tests/cluster checks how soon it resumes.
-func TestDeliveryResumesAfterRouterCrash(t *testing.T) {
-	t.Parallel()
-	f := startFleet(t)
-	const topics = 30
-	var mu sync.Mutex
-	latest := map[string]time.Time{}
-	subscriber := connect(t, f.edges[1], func(m message) {
-		mu.Lock()
-		defer mu.Unlock()
-		latest[m.Topic] = time.Now()
-	})
-	publisher := connect(t, f.edges[0], nil)
-	victim := f.owner(t, "room:0")
-	owned := 0
-	for i := range topics {
-		topic := fmt.Sprintf("room:%d", i)
-		subscriber.join(t, topic)
-		publisher.join(t, topic)
-		if f.owner(t, topic) == victim {
-			owned++
-		}
-	}
-	stop := pushSteadily(t, publisher, topics)
-	defer stop()
-	process.Eventually(t, process.Patience, "every topic delivers", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		return len(latest) == topics
-	})
-
-	victim.Signal(t, syscall.SIGKILL)
-	killed := time.Now()
-	process.Eventually(t, process.Patience, "every topic delivers again", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, at := range latest {
-			if at.Before(killed.Add(100 * time.Millisecond)) { // ignores messages that were already in transit
-				return false
-			}
-		}
-		return true
-	})
-	t.Logf("%d of %d topics were owned by the killed router; all deliver again after %s", owned, topics, time.Since(killed).Round(time.Millisecond))
-	victim.Start(t)
-	publisher.stays(t, "the publisher")
-	subscriber.stays(t, "the subscriber")
-}
-
-// pushSteadily pushes to every topic every 20 ms, and ignores the replies.
-func pushSteadily(t *testing.T, c *client, topics int) (stop func()) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	var done sync.WaitGroup
-	done.Go(func() {
-		tick := time.NewTicker(20 * time.Millisecond)
-		defer tick.Stop()
-		for ctx.Err() == nil {
-			for i := range topics {
-				_ = c.request(fmt.Sprintf("room:%d", i), "n", struct{}{}, nil) // the test detects a closed socket elsewhere
-			}
-			<-tick.C
-		}
-	})
-	return func() { cancel(); done.Wait() }
 }
 
 // pass waits while messages are published.

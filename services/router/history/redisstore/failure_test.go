@@ -67,6 +67,21 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+func TestRestartWithoutData(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	store := open(t, redisstore.Options{Address: s.Address()})
+	before := add(t, store, publish("a", ""))
+
+	s.Signal(t, syscall.SIGKILL)
+	eventually(t, "the store has a problem", func() bool { return store.Problem() != "" })
+	s.Run(t)
+
+	if next := recovers(t, store); next.Epoch == before.Epoch || next.Offset != 1 {
+		t.Errorf("all messages were lost, but %+v follows %+v", next, before)
+	}
+}
+
 // Two routers appended different messages with the same offset to two masters.
 func TestDifferentMessagesWithOneOffset(t *testing.T) {
 	t.Parallel()
