@@ -58,8 +58,16 @@ async function search(page, question) {
   return results;
 }
 
+/** ask returns the addresses of the first three results for each question. It needs no browser. */
+function ask(questions) {
+  const printed = execFileSync("node", [path.join(root, "site/ask.mjs"), ...questions], { encoding: "utf8" });
+  const sections = printed.matchAll(/^(\S.*)\n((?: {2}.*\n)*)/gm);
+  return new Map(sections.map(([, question, results]) => [question, results.match(/(?<=^ {2})\S+/gm) ?? []]));
+}
+
 for (const [screen, options] of Object.entries(screens)) {
-  test(`on a ${screen}, every link of the tutorial works, and each page leads to the next`, async () => {
+  // links.test.mjs checks the targets of all links.
+  test(`on a ${screen}, a link works on each page of the tutorial, and each leads to the next`, async () => {
     const page = await open("", options);
     const steps = await page.locator(".VPSidebarItem.level-0").first().locator("a").evaluateAll((all) => {
       return all.map(({ href }) => href);
@@ -71,12 +79,9 @@ for (const [screen, options] of Object.entries(screens)) {
     for (const step of steps) {
       assert.equal(page.url(), step);
       const title = await page.title();
-      const links = page.locator(".vp-doc a[href]:not(.header-anchor, [target])");
-      for (let i = 0; i < await links.count(); i++) {
-        await click(page, links.nth(i));
-        await page.goBack();
-        await eventually(`${step} is back`, async () => page.url() === step && await page.title() === title);
-      }
+      await click(page, page.locator(".vp-doc a[href]:not(.header-anchor, [target])").first());
+      await page.goBack();
+      await eventually(`${step} is back`, async () => page.url() === step && await page.title() === title);
       await click(page, page.locator(".pager-link.next"));
     }
     assertNothingFailed();
@@ -86,16 +91,7 @@ for (const [screen, options] of Object.entries(screens)) {
     const page = await open("reference/close-codes.html", options);
     for (const [question, answer] of [
       ["How do I log a user out?", /log-?out|log-users-out/],
-      ["Which flags has skein rollout?", /commands.html#skein-rollout$/],
-      ["which ports must my firewall close", /security.html#ports/],
-      ["max_joins", /configuration.html#row-max_joins/],
       ["--idle-timeout", /configuration.html#row-idle_timeout/],
-      ["SKEIN_DRAIN_SPREAD", /configuration.html#row-drain_spread/],
-      ["--listen", /configuration.html#row-listen$/],
-      ["SKEIN_ROUTER", /commands.html#row---router$/],
-      ["unmatched topic", /#row-unmatched-topic/],
-      ["port 127.0.0.1:4000 is in use", /troubleshooting.html#.*port/],
-      ["useQuery", /clients\/js\/.*#usequery/],
       ["kubernets", /kubernetes.html/],
     ]) {
       const results = await search(page, question);
@@ -104,8 +100,8 @@ for (const [screen, options] of Object.entries(screens)) {
       assert.ok(place >= 0, `${question}: ${answer} is not among ${first.join(" ")}`);
       await click(page, results.nth(place));
 
-      const printed = execFileSync("node", [path.join(root, "site/ask.mjs"), question], { encoding: "utf8" });
-      assert.deepEqual(first.map((href) => href.split("#")[1]), printed.match(/(?<=#)\S+/g), ".ci/site ask differs");
+      const anchor = (address) => address.split("#")[1];
+      assert.deepEqual(first.map(anchor), ask([question]).get(question).map(anchor), ".ci/site ask differs");
     }
     assertNothingFailed();
   });
@@ -145,6 +141,25 @@ for (const [screen, options] of Object.entries(screens)) {
   }
 }
 
+test("the answer is among the first three results", () => {
+  const answers = {
+    "Which flags has skein rollout?": /commands.html#skein-rollout$/,
+    "which ports must my firewall close": /security.html#ports/,
+    "max_joins": /configuration.html#row-max_joins/,
+    "SKEIN_DRAIN_SPREAD": /configuration.html#row-drain_spread/,
+    "--listen": /configuration.html#row-listen$/,
+    "SKEIN_ROUTER": /commands.html#row---router$/,
+    "unmatched topic": /#row-unmatched-topic/,
+    "port 127.0.0.1:4000 is in use": /troubleshooting.html#.*port/,
+    "useQuery": /clients\/js\/.*#usequery/,
+  };
+  const results = ask(Object.keys(answers));
+  for (const [question, answer] of Object.entries(answers)) {
+    const found = results.get(question);
+    assert.ok(found.some((id) => answer.test(id)), `${question}: ${answer} is not among ${found.join(" ")}`);
+  }
+});
+
 test("the first result for a name or a common problem is its own page", () => {
   const answers = {
     "max_connections": /configuration.html#row-max_connections$/,
@@ -155,10 +170,8 @@ test("the first result for a name or a common problem is its own page", () => {
     "environment variables": /configuration.html#flags-environment/,
     "ssl": /one-server.html#enable-https/,
   };
-  const ask = path.join(root, "site/ask.mjs");
-  const printed = execFileSync("node", [ask, ...Object.keys(answers)], { encoding: "utf8" });
-  const first = new Map([...printed.matchAll(/^(\S.*)\n {2}(\S+)/gm)].map(([, question, id]) => [question, id]));
-  for (const [question, answer] of Object.entries(answers)) assert.match(first.get(question), answer, question);
+  const results = ask(Object.keys(answers));
+  for (const [question, answer] of Object.entries(answers)) assert.match(results.get(question)[0], answer, question);
 });
 
 test("the sidebar scrolls to the current page", async () => {
