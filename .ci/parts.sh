@@ -43,6 +43,13 @@ seeded() {
 loads='^TestOverloadRejectsOnlyBusyTopics$|^TestOverloadBetweenSites$|^TestMemoryIsBoundedWhileAHandlerHangs$'
 loads+='|^TestEventsOfRollingRestartAndKilledEdge$|^TestPresenceRestartsDuringDrainsWithoutEvents$'
 
+# These tests of tests/cluster repeat, with many rows or long waits, what others do under the race detector: the canaries
+# and deployments of canary_test.go and pipelines_test.go, and the faults of partitions_test.go and hosts_test.go.
+tables='^TestVerdicts$|^TestCanariesOfAShop$|^TestCanaryKeepsItsShareAcrossEdgesAndPlanners$'
+tables+='|^TestWaitingGroupOutlastsMishaps$|^TestAbortDoesNotWaitForGreen$|^TestRestartsOfTheOldGroupDelayNoMove$'
+tables+='|^TestNoPartitionLosesSilently$|^TestRoundsAfterOrdinaryFailures$|^TestRestartsOfSurvivorsCauseNoRefetch$'
+tables+='|^TestReturningRouterDoesNotVouchForContinuedHistories$|^TestReloadsAfterALostHostAreSpreadAndBecomeRare$'
+
 # This test of tests/cluster calls Redis in real time, so it needs the normal priority.
 contract='^TestStoresKeepTheirContract$'
 
@@ -51,9 +58,9 @@ long='^Test(AStormEndsAndPagesStayFast|Hammer|ThousandsOfConnects)$'
 
 # These packages and tests are long computations without shared data, which the race detector would only slow down.
 sequential=(./pkg/wsframe ./services/edge/internal/protocol ./services/presence/balance/...)
-sequential+=(./services/router/internal/handlers/schedule)
-properties='^Test(PublicTextIsNeverASecret|SecretsStaySecrets|EachSecretOfAFileIsAKey|PlannedChangesKeepHistories'
-properties+='|FailuresNeverMixHistories|PlannedChangesLoseNothing|AtMostOnceAfterFailures)$'
+sequential+=(./services/presence/{store,internal/events/census} ./services/router/internal/handlers/schedule)
+properties='^Test(PlannedChangesKeepHistories|FailuresNeverMixHistories|PlannedChangesLoseNothing'
+properties+='|AtMostOnceAfterFailures|Model|DocsHaveTheFiguresOfTheSimulator)$'
 
 # The tests of these packages would compile Kubernetes' types, Envoy's or a plotting library.
 heavy=(./internal/kube/client ./services/presence/kubernetes/costs ./services/presence/xds ./.ci/generate/draw)
@@ -183,7 +190,7 @@ part_browser() {
 part_heavy() { tests -short -count 1 "${heavy[@]}"; }
 
 # The race detector gets only the first seed.
-race_in_virtual_time() { with_race -timeout 110m -skip "$loads|$contract" ./tests/cluster; }
+race_in_virtual_time() { with_race -timeout 110m -skip "$loads|$tables|$contract" ./tests/cluster; }
 
 part_race() {
   local others
@@ -198,9 +205,9 @@ part_deploy() { suite -parallel 2 -skip "$untagged" ./tests/deploy ./services/pr
 # The long runs can wait for the CPU beside other parts, so they need more than the usual timeout.
 part_cluster() {
   race_in_virtual_time
-  suite -timeout 110m -run "$loads|$(seeded)" ./tests/cluster -first-fault 1 -faults 3 -event-users 2000
+  suite -timeout 110m -run "$loads|$tables|$(seeded)" ./tests/cluster -first-fault 1 -faults 3 -event-users 2000
   suite "${sequential[@]}"
-  suite -run "$properties" ./internal/token ./services/router/internal/exchange
+  suite -run "$properties" ./services/router/internal/exchange ./cmd/skein/{cli,internal/rebalance}
 }
 
 part_e2e() {
@@ -228,7 +235,8 @@ part_manual() {
   quietly .ci/tool docker-compose version
   tutorial_python
   quietly examples/python-inbox/python --version # installs its packages, which takes longer than a test waits
-  suite -p 3 -parallel 3 -skip "$untagged" ./tests/{docs,outbox,inbox,internal/ports,recipe,uwsgi,workspace}
+  # Go starts the packages in this order, so the longest are first.
+  suite -p 3 -parallel 3 -skip "$untagged" ./tests/{workspace,docs,outbox,inbox,internal/ports,recipe,uwsgi}
   suite ./tests/internal/site # its builds need both cores
 }
 
