@@ -106,11 +106,29 @@ func (s *functionStream) RecvMsg(empty any) error {
 
 // SendMsg implements [grpc.ServerStream].
 func (s *functionStream) SendMsg(m any) error {
-	resp, _ := m.(proto.Message)
+	resp, err := asReceived(m)
+	if err != nil {
+		return status.Errorf(codes.Internal, "decode a response: %v", err)
+	}
+
 	if err := s.send(resp); err != nil {
 		return status.Errorf(codes.Canceled, "the caller has gone: %v", err)
 	}
 	return nil
+}
+
+// asReceived returns a message as the other end of a connection would get it. A service can send a message that it has
+// encoded earlier as unknown fields, which only become known when they are decoded.
+func asReceived(m any) (proto.Message, error) {
+	sent, _ := m.(proto.Message)
+	encoded := sent.ProtoReflect().GetUnknown()
+	if len(encoded) == 0 {
+		return sent, nil
+	}
+
+	received := sent.ProtoReflect().New().Interface()
+	Share(received, sent)
+	return received, proto.UnmarshalOptions{Merge: true}.Unmarshal(encoded, received) //nolint:wrapcheck // the caller does
 }
 
 // SetHeader implements [grpc.ServerStream].

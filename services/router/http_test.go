@@ -270,6 +270,37 @@ func TestCurlCommandsOfTheDocumentation(t *testing.T) {
 	_ = listening.Wait() // it was killed
 }
 
+// With a resume token, a router keeps each response in its encoded form.
+func TestHTTPSubscriptionsGetTheirMessages(t *testing.T) {
+	address, stop := serveHTTP(t, rpc.Security{})
+	defer stop()
+	post := func(path, body string) io.ReadCloser {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+path, strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return resp.Body
+	}
+
+	for _, more := range []string{``, `, "resume_token": ""`} {
+		stream := post("/v1/subscribe", `{"topics": [{"pattern": "room:1"}]`+more+`}`)
+		lines := bufio.NewReader(stream)
+		if first, err := lines.ReadString('\n'); err != nil || !strings.Contains(first, "subscribed") {
+			t.Fatalf("%s: got %q, %v", more, first, err)
+		}
+
+		post("/v1/publish", `{"topic": "room:1", "event": "tick", "payload": {"n":1}}`).Close()
+		if second, err := lines.ReadString('\n'); err != nil || !strings.Contains(second, `"payload":{"n":1}`) {
+			t.Errorf("%s: then got %q, %v", more, second, err)
+		}
+		stream.Close()
+	}
+}
+
 // A router that stops ends HTTP subscriptions with a reason. It does not wait for
 // subscribers that do not read.
 func TestStoppingEndsHTTPSubscriptions(t *testing.T) {
