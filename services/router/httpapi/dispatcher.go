@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"context"
+	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -194,10 +195,14 @@ func withTimeout(ctx context.Context, header string) (context.Context, context.C
 
 	units := map[string]string{"H": "h", "M": "m", "S": "s", "m": "ms", "u": "us", "n": "ns"}
 	number, unit := header[:len(header)-1], units[header[len(header)-1:]]
-	timeout, err := time.ParseDuration(number + unit)
-	if err != nil || unit == "" || strings.Trim(number, "0123456789") != "" {
+	if number == "" || unit == "" || strings.Trim(number, "0123456789") != "" {
 		const problem = "Grpc-Timeout: must be a whole number and a unit, such as 5S or 500m, got %q"
 		return nil, nil, status.Errorf(codes.InvalidArgument, problem, printable(header))
+	}
+
+	timeout, err := time.ParseDuration(number + unit)
+	if err != nil { // it exceeds 292 years, as the largest one of gRPC does
+		timeout = math.MaxInt64
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)

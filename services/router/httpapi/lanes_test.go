@@ -82,6 +82,7 @@ var requests = map[string]struct{ text, statuses string }{
 	"expects 100":         {publishTo("t", "Expect: 100-continue"), "100 200 +"},
 	"expects more":        {publishTo("t", "Expect: more"), "417"},
 	"timeout":             {publishTo("t", "Grpc-Timeout: 1S"), "200 +"},
+	"longest timeout":     {publishTo("t", "Grpc-Timeout: 99999999H"), "200 +"},
 	"close":               {publishTo("t", "Connection: close"), "200"},
 	"upgrade":             {publishTo("t", "Connection: Upgrade", "Upgrade: h2c"), "200 +"},
 	"HTTP/1.0":            {raw("POST /v1/publish HTTP/1.0", "{}"), "200"},
