@@ -223,11 +223,11 @@ describe("tokens", { concurrency: true }, () => {
       }
     });
 
-    // A client with a new key joins repeatedly until the edges accept the key. Existing
-    // sockets and channels stay open.
+    // A client with a new key joins repeatedly until its edge accepts the key. Existing sockets and channels stay open
+    // for the grace period. They use the same edge, because another one can notice the change much earlier.
     async function rotate(topic, old, fresh, change) {
       const phoenix = versions["1.8.16"];
-      const here = connect(phoenix, 0);
+      const here = connect(phoenix, 1);
       const waiting = connect(phoenix, 1);
       const member = await here.join(topic, ["e"], { token: old });
       await refused(waiting, topic, { token: fresh }, "token invalid");
