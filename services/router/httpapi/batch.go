@@ -9,9 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
-
 	"github.com/skein-mesh/skein/internal/grpccall"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
 // batchFailure returns the error of a request to /v1/publish/batch, or nil if every message was published. As at the

@@ -59,7 +59,7 @@ func (p *project) initialize() error {
 // restoreScriptModes repairs a clone of a repository that has lost the executable bits, as one from Windows can.
 func (p *project) restoreScriptModes() (err error) {
 	for _, script := range find(p.dir, "skein/replace", "skein/scale", "skein/deploy") {
-		err = errors.Join(err, os.Chmod(script, executable))
+		err = errors.Join(err, os.Chmod(script, executable)) //nolint:gosec // a script
 	}
 	return err
 }

@@ -62,7 +62,8 @@ func (p *project) createSecrets() (created []string, err error) {
 	if err := p.makeFolder(apiFolder); err != nil {
 		return nil, err
 	}
-	if err := os.Chmod(p.path("secrets"), privateFolder); err != nil { // the user may have created it
+	// The user may have created the folder.
+	if err := os.Chmod(p.path("secrets"), privateFolder); err != nil { //nolint:gosec // a folder
 		return nil, err
 	}
 
