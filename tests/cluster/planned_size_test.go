@@ -56,10 +56,9 @@ var (
 		{"a key is replaced, and all tokens expire", true, (*testbed).replaceKey, nil},
 		{"commands", true, (*testbed).runCommands, nil},
 		{"an edge drains", true, (*testbed).drainEdge, []string{sawDisconnect}},
-		// Soon after an edge's crash, it would also cause a round of refetches, which two happenings would share.
 		{"a router crashes", false, (*testbed).crashRouter, afterLosses},
-		{"an edge crashes", false, (*testbed).crashEdge, []string{sawDisconnect, sawRefusal, sawFalseLeave}},
 		{"a presence instance crashes", false, (*testbed).crashPresence, []string{sawFalseLeave}},
+		{"an edge crashes", false, (*testbed).crashEdge, []string{sawDisconnect, sawRefusal, sawFalseLeave}},
 		{"a router's machine vanishes", false, (*testbed).loseMachine, afterLosses},
 	}
 	withAStore = []happening{
@@ -430,7 +429,7 @@ func (l *testbed) successor() *edgeNode {
 }
 
 func (l *testbed) drainEdge() {
-	const costOfAMove = 3 // in first connections, with some room
+	const costOfAMove = 5 // in first connections, which fill all cores; it takes almost three, and the rest is room
 	l.config.Spread = max(l.people.timeToServe(costOfAMove*l.plan.clients/l.plan.edges), 3*time.Second)
 	l.reload()
 
@@ -457,7 +456,9 @@ func (l *testbed) crashRouter() {
 	if took := time.Since(began); took > promised {
 		l.t.Errorf("the last of %d clients was told after %s, want at most %s", l.plan.clients, took, promised)
 	}
-	l.pause(settleTime)
+
+	// If an edge crashed within 30 s too, the routers would suspect a partition, and cause a round of refetches.
+	l.pause(2 * settleTime)
 }
 
 // loseMachine lets a router fall silent. Its peers then run a round of refetches.
