@@ -95,7 +95,7 @@ restrict_path() {
   # Version managers replace go and node by scripts that need the original PATH.
   ln -s "$(go env GOROOT)/bin/go" "$1/go"
   ln -s "$(node -p process.execPath)" "$1/node"
-  for name in awk basename bash cat chmod cp cut date dirname echo env false grep gzip head ls mkdir mktemp mv nice printf rm \
+  for name in awk basename bash cat chmod cp cut date dirname echo env false find grep gzip head ls mkdir mktemp mv nice printf rm \
     sed sh sleep sort tail tar touch tr true wc xargs yes; do
     ln -s "$(type -P "$name")" "$1/$name"
   done

@@ -17,6 +17,7 @@ import (
 	"github.com/skein-mesh/skein/internal/telemetry"
 	"github.com/skein-mesh/skein/internal/tlsfiles/tlstest"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/router/internal/handlers"
 )
 
 type acceptAll struct {
@@ -44,7 +45,11 @@ func TestHandlersBehindTLS12(t *testing.T) {
 			cfg := Default()
 			cfg.HandlerCalls = 8
 			cfg.TLS, cfg.HandlerCA, cfg.ConnectHandler, cfg.ConnectTimeout = own, ca, target, time.Minute
-			proxy, err := Deps{Telemetry: telemetry.Nop()}.newProxy(cfg)
+			current, err := newSettings(cfg, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			proxy, err := Deps{Telemetry: telemetry.Nop(), routes: func() *handlers.Routes { return current.routes }}.newProxy(cfg)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -177,6 +177,9 @@ func TestInitKeepsFurtherPublicKeys(t *testing.T) {
 }
 
 func TestACloneGetsScriptsThatRunAndPrivateSecrets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it needs git; make check runs it")
+	}
 	t.Chdir(t.TempDir())
 	mustRun(t, "init", "fleet")
 	const script = `cd fleet; git init --quiet; chmod -x skein/replace skein/scale skein/deploy; git add .
