@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -127,8 +128,9 @@ type size struct {
 
 	resolve func(ctx context.Context, host string) ([]string, error) // for the probes of edges; may be nil
 
-	timeouts  timeouts
-	suspended func(id string) time.Duration // for how long the machine of a router has slept; may be nil
+	timeouts      timeouts
+	gossipTimeout time.Duration                 // replaces them for gossip alone, unless it is 0
+	suspended     func(id string) time.Duration // for how long the machine of a router has slept; may be nil
 
 	planning *balance.Settings // of presence instances; nil for the defaults
 	delay    time.Duration     // time from SIGTERM until an edge closes the first socket
@@ -254,7 +256,7 @@ func (c *fleet) membership(id string, role cluster.Role, port int) (*serf.Serf, 
 	address := net.JoinHostPort(host.Host(), fmt.Sprint(port))
 	settings := serf.DefaultSettings(7946)
 	settings.Join = seeds
-	settings.FailureTimeout = c.timeoutAt(host.Host())
+	settings.FailureTimeout = cmp.Or(c.size.gossipTimeout, c.timeoutAt(host.Host()))
 	m, err := serf.New(serf.Config{
 		Settings: settings, Log: telemetry.Nop().Log, Meter: telemetry.Nop().Meter, Transport: host, Seeds: c.directory("7946"),
 		Self: cluster.Member{

@@ -44,6 +44,7 @@ type population struct {
 
 	signer   atomic.Pointer[token.Signer]
 	pace     atomic.Int64 // nanoseconds that the fleet took for each client when all connected
+	size     atomic.Int64 // clients
 	joined   atomic.Int64 // channels
 	received atomic.Int64 // broadcasts
 	told     atomic.Int64 // phx_error in the shared topic
@@ -58,6 +59,14 @@ type population struct {
 // so a happening at a fixed rate would overload a slow or busy one.
 func (p *population) timeToServe(clients int) time.Duration {
 	return time.Duration(p.pace.Load()) * time.Duration(clients)
+}
+
+// costOfAMove is in first connections, which fill all cores. A move takes almost three, and the rest is room.
+const costOfAMove = 5
+
+// turn returns a random time for one of some clients that return, so that together they do not overload the machine.
+func (p *population) turn(clients int) time.Duration {
+	return rand.N(1 + p.timeToServe(costOfAMove*clients))
 }
 
 func (p *population) notice(what string) {
@@ -116,6 +125,7 @@ func (p *population) add(personalTopics int) {
 	}
 
 	p.members = append(p.members, r)
+	p.size.Add(1)
 	p.running.Go(r.run)
 }
 
@@ -211,7 +221,7 @@ func (r *resident) setJoined(p *place, joined bool) {
 func (r *resident) rejoin(conn *wsclient.Conn, topic string, p *place) {
 	r.setJoined(p, false)
 	text := r.joinText(topic, p)
-	time.AfterFunc(time.Second, func() { _ = conn.Text(text) })
+	time.AfterFunc(time.Second+r.turn(int(r.size.Load())/2), func() { _ = conn.Text(text) })
 }
 
 func decodeOrPanic(text []byte, into any) {
