@@ -185,7 +185,11 @@ func (j *job) repeatLater(refusal error) {
 
 func (j *job) finish(err error) {
 	c, outcome := j.callout, outcomeOf(err)
-	j.watch.ends(c.runCtx, outcome)
+	if c.isHeld(err) {
+		j.watch.held()
+	} else {
+		j.watch.ends(c.runCtx, outcome)
+	}
 	if outcome == unconfigured {
 		c.warnMisconfigured(c.runCtx, j.callSpec, err)
 	}

@@ -179,6 +179,13 @@ func (w watch) ends(ctx context.Context, o outcome) {
 	w.durations[w.namespace].Record(took)
 }
 
+// held ends a request that has no outcome yet. Otherwise one slow push would count as a timeout every few seconds.
+func (w watch) held() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.inFlight--
+}
+
 // refused records the outcome of a call that was never made.
 func (w watch) refused(o outcome) {
 	w.mu.Lock()

@@ -51,15 +51,20 @@ func outcomeOf(err error) outcome {
 }
 
 // withCause marks the error of an outcome if the router blames the size of the call, or still awaits the response.
-// An edge that drains conceals the latter, because its sessions would go on waiting for it.
 func (c *Callout) withCause(err, ofRouter error) error {
 	switch {
 	case status.Code(ofRouter) == codes.OutOfRange:
 		return errors.Join(err, limits.ErrHandler)
-	case errors.Is(ofRouter, callstream.ErrPending) && !c.isDraining():
+	case c.isHeld(ofRouter):
 		return errors.Join(err, pushkey.ErrPending)
 	}
 	return err
+}
+
+// isHeld reports whether a router has held a push back behind a slow one, so that its session can ask again. An edge
+// that drains conceals that, because its sessions would go on waiting.
+func (c *Callout) isHeld(ofRouter error) bool {
+	return errors.Is(ofRouter, callstream.ErrPending) && !c.isDraining()
 }
 
 func (c *Callout) isDraining() bool { return c.draining != nil && c.draining() }
