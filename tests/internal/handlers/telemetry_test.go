@@ -79,8 +79,20 @@ func (c *collector) describe() tally {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
+	// The push after one that hangs waits for it, so its edge asks the router again and again.
+	asksAgain := map[string]bool{}
+	for id, s := range c.spans {
+		if s.GetStatus().GetMessage() == "the handler is still working on this push" {
+			asksAgain[id], asksAgain[hex.EncodeToString(s.GetParentSpanId())] = true, true
+		}
+	}
+
 	all := tally{}
-	for _, s := range c.spans {
+	for id, s := range c.spans {
+		if asksAgain[id] {
+			continue
+		}
+
 		var path []string
 		var root span
 		for at := s; at.Span != nil; at = c.spans[hex.EncodeToString(at.GetParentSpanId())] {
@@ -118,7 +130,8 @@ var topicName = regexp.MustCompile(`"[a-z-]+:\d"`)
 func attributes(all []*commonv1.KeyValue) string {
 	var pairs []string
 	for _, a := range all {
-		pairs = append(pairs, a.GetKey()+"="+a.GetValue().String())
+		key := strings.Replace(a.GetKey(), "rpc.response.status_code", "rpc.status_code", 1) // as the changelog says
+		pairs = append(pairs, key+"="+a.GetValue().String())
 	}
 	slices.Sort(pairs)
 	return strings.Join(pairs, " ")
