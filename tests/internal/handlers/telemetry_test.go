@@ -82,7 +82,8 @@ func (c *collector) describe() tally {
 	// The push after one that hangs waits for it, so its edge asks the router again and again.
 	asksAgain := map[string]bool{}
 	for id, s := range c.spans {
-		if s.GetStatus().GetMessage() == "the handler is still working on this push" {
+		held := s.GetStatus().GetMessage() == "the handler is still working on this push"
+		if held && s.GetKind() == tracev1.Span_SPAN_KIND_SERVER {
 			asksAgain[id], asksAgain[hex.EncodeToString(s.GetParentSpanId())] = true, true
 		}
 	}
