@@ -23,6 +23,7 @@ const defaults = {
   OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector:4317#optional",
   OTEL_METRICS_EXPORTER: "none", // Prometheus scrapes the metrics
   SKEIN_DEMO: "true",
+  SKEIN_HANDLER_CALLS: "64", // for the chat; in its namespace, the key would prevent a rollback to 0.15.0
 };
 
 const common = `SKEIN_CLUSTER SKEIN_LOG_LEVEL SKEIN_OTLP_ENDPOINT SKEIN_TRACE_CLIENTS SKEIN_TRACE_PERSONAL_DATA

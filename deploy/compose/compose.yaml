@@ -48,7 +48,7 @@ x-tls: &tls
 x-fleet: &fleet
   <<: *tls
   SKEIN_NAMESPACES: |
-    - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", handler_calls: 64, presence: {key: handler}, history: {size: 1000}}
+    - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
     - {topics: "demo:*", join: open, push: relay, history: {size: 1000}}
     - {topics: "presence:*", join: open, push: deny, presence: {key: params.user_id, meta: ["meta.*", online_at]}}
     - {topics: ["verify:*", "bench:*"], join: open, push: relay}

@@ -48,7 +48,7 @@ x-router: &router
   given_to_skein_events_topics: "${SKEIN_EVENTS_TOPICS:-}"
   given_to_skein_events_users: "${SKEIN_EVENTS_USERS:-}"
   given_to_skein_failure_timeout: "${SKEIN_FAILURE_TIMEOUT:-}"
-  given_to_skein_handler_calls: "${SKEIN_HANDLER_CALLS:-}"
+  given_to_skein_handler_calls: "${SKEIN_HANDLER_CALLS:-64}"
   given_to_skein_handler_end_at_timeout: "${SKEIN_HANDLER_END_AT_TIMEOUT:-}"
   given_to_skein_handler_final_slash: "${SKEIN_HANDLER_FINAL_SLASH:-}"
   given_to_skein_handler_headers: "${SKEIN_HANDLER_HEADERS:-}"
