@@ -185,7 +185,8 @@ func lostSettings(released, today project) (lost []string) {
 		for variable, value := range was.Environment {
 			got := today.Services[name].Environment[variable]
 			yielded := sourceOf(got) == "file" && slices.Contains([]string{"shell", "dotenv"}, sourceOf(value))
-			if sourceOf(value) != "" && got != value && !yielded {
+			removed := name != "router" && strings.HasSuffix(strings.ToLower(variable), "skein_handler_calls") // see the changelog
+			if sourceOf(value) != "" && got != value && !yielded && !removed {
 				lost = append(lost, fmt.Sprintf("%s of %s: got %q, want %q", variable, name, got, value))
 			}
 		}
