@@ -185,7 +185,7 @@ func (o Options) dial(address string) []grpc.DialOption {
 // ignores HTTPS_PROXY only for loopback.
 func onThisMachine(target string) bool {
 	// After an error, the affected comparison fails, so gRPC's own choice of a proxy applies.
-	host, _, _ := net.SplitHostPort(path.Base(target))
+	host, _, _ := net.SplitHostPort(path.Base(target)) // Base removes a scheme such as dns:///
 	name, err := os.Hostname()
 	own, _ := net.InterfaceAddrs()
 	ip := net.ParseIP(host)

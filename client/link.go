@@ -117,8 +117,9 @@ func (l *link) measure(sent *time.Time, err error) {
 	l.trip = min(l.trip, time.Since(*sent))
 }
 
-// gauge measures the round trip with a health check, once for each connection, if the estimate is high. The estimate
-// may come from a router that was only busy, and it makes calls with a short timeout skip the wait for a check.
+// gauge measures the round trip with a health check, once for each connection, if the estimate is high. A high estimate
+// may come from a router that was only busy. It needs correcting, because [link.prepare] lets a call skip the wait for
+// a check if its timeout is short compared with the estimate.
 func (l *link) gauge() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -263,7 +264,7 @@ func (l *link) use(conn *grpc.ClientConn) {
 	}
 	l.mu.Unlock()
 
-	l.release(conn)
+	l.release(conn) // After the swap, this is the previous connection. A closed link releases the new one instead.
 }
 
 func (l *link) isCurrent(conn *grpc.ClientConn) bool {

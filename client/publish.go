@@ -261,7 +261,7 @@ func (c *Client) unfinished(messages []*routerv1.PublishRequest, results []Resul
 }
 
 // publishAll sends all messages in one call. It repeats the call if no message can arrive
-// twice.
+// twice, or if the options allow duplicates.
 func (c *Client) publishAll(ctx context.Context, messages []*routerv1.PublishRequest) []Result {
 	request := &routerv1.PublishBatchRequest{Messages: messages}
 	resp, err := call(ctx, c, c.safetyOf(messages...), router.PublishBatch, request)

@@ -119,7 +119,8 @@ func (c *Client) follow(
 			return fmt.Errorf("through %s: %w", c.router(current).address, err)
 		}
 
-		// A router can confirm each attempt and then fail, as when it cannot read the history of one topic.
+		// A confirmed stream normally resets failures to 0. But a router can confirm each attempt and then fail, as
+		// when it cannot read the history of one topic. So failures continues from the number of such brief streams.
 		if subscription.Lost(err) || time.Since(began) >= steadyTime {
 			brief = 0
 		}

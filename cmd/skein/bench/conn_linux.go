@@ -44,19 +44,21 @@ type conn struct {
 	edge      *endpoint
 	secure    *secured // nil without TLS
 	index     int
-	topic     int // index of the only topic, if messages are published
-	joins     int // number of confirmed joins
-	requested int // number of requested joins
-	began     time.Time
-	key       string
-	opened    bool   // the upgrade was accepted
-	rest      []byte // start of an incomplete frame
+	topic     int       // index of the only topic, if messages are published
+	joins     int       // number of confirmed joins
+	requested int       // number of requested joins
+	began     time.Time // when it began to connect; later, when it sent its latest join
+	key       string    // its Sec-WebSocket-Key
+	opened    bool      // the upgrade was accepted
+	rest      []byte    // start of an incomplete frame
 	tally     tally
 	pub       *publisher    // set if it publishes
 	list      *presenceList // set if it checks the presence list
 	leaving   bool          // it has sent a phx_leave
 
-	mu    sync.Mutex // guards the fields below
+	// mu keeps send from writing to a descriptor that drop has closed. Only the loop changes these fields, and it does
+	// so without mu until the socket is open, because no other goroutine writes to the socket before that.
+	mu    sync.Mutex
 	fd    int
 	state state
 }
@@ -109,7 +111,7 @@ func (c *conn) response(b []byte) (int, error) {
 	return len(head) + 4, nil
 }
 
-// keep stores the remaining bytes of a read.
+// keep stores the remaining bytes of a read for the next one, and returns err unchanged.
 func (c *conn) keep(b []byte, err error) error {
 	c.rest = append(c.rest[:0], b...)
 	if len(b) == 0 {

@@ -109,7 +109,8 @@ func (f *fanout) progress(subscribers int) (expected int, acknowledged bool) {
 	return expected, acknowledged
 }
 
-// result counts the lost messages and returns the result.
+// result counts the lost messages and returns the result. publishing is how long the publishers ran, and whole is the
+// time from their start to the last delivery.
 func (f *fanout) result(conns []*conn, o FanoutOptions, publishing, whole time.Duration) *Fanout {
 	whole = max(whole, publishing) // at a low rate, the last delivery is long before the end
 	r := &Fanout{

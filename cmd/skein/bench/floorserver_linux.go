@@ -175,7 +175,8 @@ func (f *floor) consume(c *floorConn, b []byte) error {
 	}
 }
 
-// message sends a push to all subscribers, and replies to other messages.
+// message sends a push to all subscribers, and replies to other messages. To avoid decoding a push, it recognizes
+// one by the beginning of the payload that [appendPayload] writes.
 func (f *floor) message(c *floorConn, text []byte) {
 	if i := bytes.Index(text, []byte(`,{"p":`)); i > 0 && c.topic != nil {
 		// A push begins with ["1","REF","TOPIC", so the quotes delimit its ref and its topic.

@@ -30,6 +30,7 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 	r.users = newUsers(o)
 	r.name = presenceTopic
 	r.params = r.users.params
+	// User i joins topic i % Topics. Adding the quotient spreads a topic's users when the edge count divides Topics.
 	err = r.dial(ctx, o.Users, func(i int) (*conn, int) { return r.users.user(i), (i + i/o.Topics) % len(r.edges) })
 	if err := errors.Join(err, r.firstFailure); err != nil {
 		return nil, err
@@ -91,8 +92,8 @@ func (r *run) hold(ctx context.Context, d time.Duration, result *PresenceResult)
 	return nil
 }
 
-// disperse lets all users without a presence list leave, waits until they have left the
-// lists, and then lets the remaining users leave.
+// disperse first lets the users leave who check no presence list. It waits until each list has only the o.Sample
+// users who check one, and then lets these leave too.
 func (r *run) disperse(ctx context.Context, o PresenceOptions, result *PresenceResult) error {
 	for _, l := range r.users.lists {
 		l.leaving = true

@@ -141,6 +141,7 @@ func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 	}
 
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n") // the format of the services
+	// The help lists flags with conf.FlagUsages, as that of the services does, instead of pflag's method.
 	cobra.AddTemplateFunc("flagUsages", conf.FlagUsages)
 	root.SetUsageTemplate(regexp.MustCompile(`\.(\w+)\.FlagUsages`).ReplaceAllString(root.UsageTemplate(), "flagUsages .$1"))
 

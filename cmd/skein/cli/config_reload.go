@@ -138,6 +138,7 @@ func (x *examination) inRouter(fleet doctor.Fleet, id, service string) bool {
 		return true
 	}
 
+	// An edge in the router's process has loaded its configuration at exactly the same time as the router.
 	own := x.responses.Processes[id].Node.GetConfiguration()
 	return own != nil && slices.ContainsFunc(fleet.Routers, func(r doctor.Member) bool {
 		return proto.Equal(own.GetLoaded(), x.responses.Processes[r.ID].Node.GetConfiguration().GetLoaded())

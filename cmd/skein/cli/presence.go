@@ -146,6 +146,8 @@ func splitUsers(values, online []string) []string {
 	return users
 }
 
+// online prints whether users are online. A value such as ada,bob can be a list or one name, so the request asks for
+// both, and the response decides.
 func online(ctx context.Context, out *output.Printer, c presenceClient, values []string) error {
 	const maxKey = 255 // bytes; a longer value can only be a list
 	users := splitUsers(values, nil)

@@ -126,7 +126,7 @@ type tailer struct {
 
 	listener *subscription.Listener // nil until the histories are printed
 	printed  int
-	silent   bool // the watchdog has ended the last stream
+	silent   bool // the last stream ended because its router had stopped responding
 }
 
 // returnPause is the time between two attempts to find a router.
@@ -150,8 +150,9 @@ func (t *tailer) run(ctx context.Context) error {
 		errs := t.listener.Failed(err)
 		switch {
 		case len(errs) == 0:
-		case len(errs) == 1 && t.silent && !t.listener.CanMiss(): // a router that is starting confirms late
-		case t.listener.Moving():
+		case len(errs) == 1 && t.silent && !t.listener.CanMiss():
+			// A router that is starting can be slow to confirm a subscription. No message can be lost, so try again.
+		case t.listener.Moving(): // The first error was a planned stop, so the later one is the failure to report.
 			return err
 		default:
 			return errs[0]

@@ -68,8 +68,8 @@ func runVerify(ctx context.Context, out *output.Printer, api *command.Client, op
 	return out.PrintVerdict(result.OK, result, verified(result)...)
 }
 
-// publicTLS trusts the authorities of the system and those of --tls-ca. Its name is
-// for edges that are named by an address.
+// publicTLS returns the configuration for connections to edges, which trusts the system's certificate authorities and
+// those of --tls-ca. Callers use its ServerName only for edges whose URL has an IP address.
 func publicTLS(api *command.Client) (*tls.Config, error) {
 	if api.TLS.CA == "" {
 		return nil, nil //nolint:nilnil // no configuration means the system's

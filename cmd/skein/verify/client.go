@@ -467,7 +467,8 @@ func (c *client) result() (s Subscriber, answers int) {
 	for _, n := range c.reloads {
 		s.Reloads += n
 	}
-	if c.ownArrive.Load() || c.index >= socketPublishers { // with push: relay_others, the positions of its own messages are missing
+	// With push: relay_others, a client that publishes does not get its own messages, so its gaps are no losses.
+	if c.ownArrive.Load() || c.index >= socketPublishers {
 		s.Gaps = c.gaps
 	}
 	return s, c.answers

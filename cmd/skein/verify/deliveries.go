@@ -34,7 +34,7 @@ type flow struct {
 // subscriber has the received messages by flow.
 type subscriber struct {
 	flows      []received
-	ownArrive  bool // it receives its own messages; with push: relay_from they go only to other clients
+	ownArrive  bool // it receives its own messages; with push: relay_others they go only to other clients
 	duplicated int
 	gaps       []gap
 
@@ -53,7 +53,7 @@ type received struct {
 	current    sequence.Set
 	reordered  sequence.Set // numbers that arrived after a higher number
 	incomplete bool         // counted in subscriber.incomplete
-	missing    uint64       // number after the last message that is missing since a resume
+	catchUpTo  uint64       // after a resume, the flow is complete once it has reached this number; otherwise 0
 
 	// The wait for the next message of the current channel.
 	awaited uint64 // number after the last message that was acknowledged when the wait began
@@ -167,14 +167,15 @@ func (d *deliveries) join(subscriber, topic int, recovered bool, now time.Time) 
 		r.joined = true
 		r.endWait()
 		if recovered && r.subscribed {
-			r.missing = d.flows[i].acknowledged.Next()
+			r.catchUpTo = d.flows[i].acknowledged.Next()
 			if !d.receives(subscriber, i) {
-				r.missing = 0
+				r.catchUpTo = 0
 			}
 		} else {
-			r.end(r.from) // a reload replaces everything before it
+			// The client starts afresh, so no further earlier message is owed: the range that ends here is empty.
+			r.end(r.from)
 			r.from = d.flows[i].sent
-			r.missing = 0
+			r.catchUpTo = 0
 		}
 
 		if !r.subscribed {
@@ -195,7 +196,7 @@ func (r *received) end(until uint64) {
 // progress updates whether the subscriber has all messages that were acknowledged before it
 // resumed.
 func (s *subscriber) progress(r *received, now time.Time) {
-	if !r.incomplete || !r.joined || r.current.Next() < r.missing {
+	if !r.incomplete || !r.joined || r.current.Next() < r.catchUpTo {
 		return
 	}
 

@@ -8,6 +8,15 @@ package outbox
 // each pattern with the old and the new row, and collects the topics and the problems. Then it inserts a message for
 // each topic, and raises a warning for each problem.
 //
+// For example, changed('project:{project_id}') splits its pattern into the parts "project:", "project_id" and "". An
+// update of project_id from 7 to 8 then inserts the event "changed" for the topics project:7 and project:8.
+//
+// A NULL value makes the whole topic NULL, and such a topic is dropped without a warning. That covers a column that is
+// NULL, as well as the old row of an insert and the new row of a delete.
+//
+// The last loop runs through the topics and then the problems. It tests their number in each step, because an insert
+// that row-level security rejects adds a problem while the loop runs.
+//
 // Databases store this text, so a change needs a new number in the label <<revision_N>>, and a new entry in
 // [releasedFingerprints]. The comment "Installed by skein outbox" is indented because some dumps drop lines that begin
 // with a comment. [changedSQL] fills in OUTBOX_TABLE and OUTBOX_NAME.
@@ -150,6 +159,12 @@ END
 // already handled a row with the same values in its placeholders. It finds them in the row's text, such as
 // (7,ada,"Draw a logo"), which needs no dynamic SQL and runs no cast. It builds no topic, and leaves every doubtful
 // row to the rest of the function.
+//
+// It joins all patterns with '{}' and splits the result at '{', so that the name of each placeholder begins a piece
+// and ends at its '}'. The separator is a placeholder without a name, which matches no column.
+//
+// It borrows the variables item, digest, setting and seen from [changedSource], which assigns each of them again before
+// it reads it. In both, seen also takes the unused result of set_config.
 const repeatedRowSQL = `
   -- Skip a row that repeats the placeholders of an earlier one. Most transactions have only one row. A large row is
   -- slow to print, and the snapshot of a higher isolation level can show outdated columns.

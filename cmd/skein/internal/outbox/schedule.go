@@ -99,9 +99,9 @@ type schedule struct {
 	// empty for a table of format 1.
 	identity, snapshot string
 
-	// gaps counts the times when topics has missed rows, because the reader has started or its memory was full. A sweep
-	// reads the whole table, and so fills the gaps that arose before it began; filledGaps is their number. While a gap
-	// is open, the positions cannot be trusted, so each turn starts at the beginning of its topic.
+	// gaps counts how often the schedule has missed rows, because the reader has started or its memory was full. A
+	// sweep reads the whole table, and so fills the gaps that arose before it began; filledGaps is their number. While
+	// a gap is open, the positions cannot be trusted, so each turn starts at the beginning of its topic.
 	gaps, filledGaps int
 }
 

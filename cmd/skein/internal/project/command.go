@@ -32,7 +32,7 @@ func Command(out *output.Printer, env *command.Env, readers func() Readers) *cob
 			}
 
 			p := &project{dir: args[0]}
-			err := p.refuseReleasedClone()
+			err := p.refuseOldClone()
 			if err != nil {
 				return err
 			}

@@ -28,7 +28,7 @@ type conversion struct {
 	readers Readers
 	env     dotenv
 
-	valkey, reload bool     // COMPOSE_FILE lists these files
+	valkey, reload bool     // COMPOSE_FILE lists Skein's valkey.yaml, or its reload.yaml
 	ownFiles       []string // the user's further files in COMPOSE_FILE
 
 	app       *yaml.Node // app.yaml, from which the parts that have moved are gone
@@ -39,22 +39,22 @@ type conversion struct {
 	moved []string          // variables that .env no longer needs
 }
 
-// isReleasedFolder also reports true after an interrupted conversion, which removes app.yaml last.
-func (p *project) isReleasedFolder() bool {
-	text, _ := os.ReadFile(p.releasedDotenv()) // a missing file has no variables
+// isOldFolder also reports true after an interrupted conversion, which removes app.yaml last.
+func (p *project) isOldFolder() bool {
+	text, _ := os.ReadFile(p.oldDotenv()) // a missing file has no variables
 	return p.has("app.yaml") && parseDotenv(string(text)).get("SKEIN_FOLDER").value != ""
 }
 
-// refuseReleasedClone recognizes a clone of a folder of 0.15.0, in which Git has left out the name and the keys.
-func (p *project) refuseReleasedClone() error {
-	if p.has(fleetFile) || p.isReleasedFolder() || !p.mentions("app.yaml", "SKEIN_NAMESPACES") {
+// refuseOldClone recognizes a clone of a folder of 0.15.0, in which Git has left out the name and the keys.
+func (p *project) refuseOldClone() error {
+	if p.has(fleetFile) || p.isOldFolder() || !p.mentions("app.yaml", "SKEIN_NAMESPACES") {
 		return nil
 	}
 	return fmt.Errorf("%s has an app.yaml of release 0.15.0, but not its .env; copy .env and secrets from the folder "+
 		"of the fleet, and run: skein init --update", p.dir)
 }
 
-func (p *project) releasedDotenv() string {
+func (p *project) oldDotenv() string {
 	if p.has(backupFolder + "/.env") {
 		return p.path(backupFolder + "/.env")
 	}
@@ -94,7 +94,7 @@ var (
 )
 
 func (c *conversion) read() error {
-	env, err := os.ReadFile(c.releasedDotenv())
+	env, err := os.ReadFile(c.oldDotenv())
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,8 @@ func (c *conversion) moveKeys() error {
 		c.files[file] = text
 	}
 
-	// A public key that counted as a secret would let anybody sign tokens. Edges reject the opposite mistake.
+	// The token key counts as a shared secret only if init has generated it, or the user has declared it as one. A
+	// public key that counted as a secret would let anybody sign tokens, whereas edges reject the opposite mistake.
 	fromInit := c.located("SKEIN_TOKEN_KEY") == c.path("secrets/token.key") && secretsOfInit.Match(c.files[tokenKeysFile])
 	isSecret := fromInit || c.lookup("SKEIN_TOKEN_IS_SECRET").value != ""
 	switch {
@@ -209,7 +210,8 @@ func (c *conversion) splitVariables() error {
 		}
 	}
 
-	// The tags name images of the old release, which cannot read the new files.
+	// The variables in gone always leave .env, and those in c.moved leave it unless something still refers to them.
+	// The tags must go, because they name images of the old release, which cannot read the new files.
 	gone := strings.Fields(`COMPOSE_FILE COMPOSE_PATH_SEPARATOR COMPOSE_PROJECT_NAME SKEIN_GROUP
 		SKEIN_TAG SKEIN_ROUTER_TAG SKEIN_PRESENCE_TAG SKEIN_EDGE_TAG`)
 	c.moved = append(c.moved, strings.Fields(`SKEIN_FOLDER SKEIN_SECRET SKEIN_SETTINGS SKEIN_GOSSIP_KEYS SKEIN_NOFILE
@@ -279,7 +281,7 @@ func (c *conversion) save() error {
 		}
 	}
 
-	if err := c.writeOwnFiles(); err != nil {
+	if err := c.writeSkeinFolder(); err != nil {
 		return err
 	}
 	if len(c.files[".env"]) == 0 {

@@ -13,8 +13,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The checks of this file reject each setup that a project would silently change. Their steps also work with 0.15.0,
-// so the backup remains good for a rollback.
+// The checks of this file reject each setup whose behaviour a conversion would silently change. The remedies in their
+// errors also work with 0.15.0, so the backup of the corrected folder remains good for a rollback.
 
 // checkSources rejects keys and settings that somebody may maintain elsewhere, because a project reads only a copy.
 func (c *conversion) checkSources() error {
@@ -61,7 +61,8 @@ func (c *conversion) checkComposeFile(file *yaml.Node) error {
 	return nil
 }
 
-// checkSecret lets only the three secrets of 0.15.0 name the files that move, and lets them name no other file.
+// checkSecret checks one Compose secret. Each of the three secrets of 0.15.0 must take its file from its usual
+// variable, and no other secret may name a key file that the conversion moves.
 func (c *conversion) checkSecret(key, secret *yaml.Node) error {
 	name := map[string]string{ //nolint:gosec // names of variables
 		"fleet": "SKEIN_SECRET", "backend_key": "SKEIN_BACKEND_KEY", "token_key": "SKEIN_TOKEN_KEY",
@@ -126,7 +127,8 @@ func hasOwnKeyFile(value string) bool {
 	return strings.Contains(value, "scopes") && slices.ContainsFunc(files, isOwn)
 }
 
-// checkOwnFiles also rejects the secrets of 0.15.0 in the further files of COMPOSE_FILE, which no conversion edits.
+// checkOwnFiles checks the user's further files in COMPOSE_FILE like app.yaml. The conversion does not edit them, so
+// they must not use the secrets of 0.15.0 either.
 func (c *conversion) checkOwnFiles() error {
 	for _, name := range c.ownFiles {
 		text, err := c.readOwnFile(name)
@@ -142,7 +144,7 @@ func (c *conversion) checkOwnFiles() error {
 		}
 
 		oldSecret := regexp.MustCompile(`^fleet$|SKEIN_(SECRET|BACKEND_KEY|TOKEN_KEY)\b`)
-		line := lineOf(valueOf(file, "secrets"), oldSecret.MatchString)
+		line := lineOf(valueOf(file, "secrets"), oldSecret.MatchString) // 0 for none, so max keeps any match
 		for key, service := range entries(valueOf(file, "services")) {
 			line = max(line, lineOf(valueOf(service, "secrets"), oldSecret.MatchString))
 			if slices.Contains(c.supplied("services"), key.Value) {

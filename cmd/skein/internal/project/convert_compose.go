@@ -93,7 +93,7 @@ func (c *conversion) splitApp() error {
 
 	for key, section := range entries(c.app) {
 		switch {
-		case strings.HasPrefix(key.Value, "x-"): // the users of its anchors have copies
+		case strings.HasPrefix(key.Value, "x-"): // is dropped, because parse has expanded the aliases of its anchors
 		case key.Value == "include":
 			included := valueOf(compose, "include")
 			included.Content = append(included.Content, items(section)...)
@@ -131,8 +131,9 @@ func (c *conversion) splitSection(name string, section, compose *yaml.Node) {
 	}
 }
 
-// connectBackend gives the backend what application.yaml gave it. Its code may name the files in /run/secrets,
-// so these stay.
+// connectBackend gives the user's backend the settings that it got from Skein's application.yaml in 0.15.0. example is
+// the backend of the template for compose.yaml. The Compose secrets stay, because the backend's code may name their
+// files in /run/secrets.
 func (c *conversion) connectBackend(example *yaml.Node) error {
 	secrets := child(c.app, "secrets", yaml.MappingNode)
 	remove(secrets, "fleet")
@@ -148,12 +149,12 @@ func (c *conversion) connectBackend(example *yaml.Node) error {
 	}
 
 	for key := range entries(backend) {
-		if strings.Contains(key.HeadComment, "docker compose build chat") {
+		if strings.Contains(key.HeadComment, "docker compose build chat") { // advice of 0.15.0 about its demo
 			key.HeadComment = ""
 		}
 	}
 	backend.Content = slices.Insert(backend.Content, 0, scalar("extends"), valueOf(example, "extends"))
-	add(child(backend, "volumes", yaml.SequenceNode), items(valueOf(example, "volumes"))[0].Value)
+	add(child(backend, "volumes", yaml.SequenceNode), items(valueOf(example, "volumes"))[0].Value) // its API key
 
 	mounted := child(backend, "secrets", yaml.SequenceNode)
 	if !slices.Contains(listOf(mounted), "backend_key") {

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	// setByFiles matches the options that 0.15.0 took neither from .env nor from the shell.
+	// setByFiles matches the options that only the Compose files of 0.15.0 could set, and not .env or the shell.
 	setByFiles = regexp.MustCompile(`^(id|listen|admin|agent|routers|join|http|advertise|revision|site|bridge|` +
 		`demo|insecure|fleet_auth|watch_config|token_keys|token_secrets|group)$|` +
 		`^(grpc|gossip|tls|public_tls|proxy|dashboard|kubernetes)(_|$)|_(file|ca)$`)
@@ -25,7 +25,8 @@ var (
 	credentials = regexp.MustCompile(`://\S*[@?]`)
 )
 
-// moveOptions fills skein.yaml from the three sources of 0.15.0. Each one overrides those before it.
+// moveOptions fills skein.yaml from the three sources of 0.15.0: the settings file, the variables of .env or the
+// shell, and the variables in app.yaml. Each source overrides those before it.
 func (c *conversion) moveOptions() error {
 	text, err := template(optionsFile)
 	if err != nil {
@@ -36,7 +37,7 @@ func (c *conversion) moveOptions() error {
 		return err
 	}
 
-	// Only the user can state these.
+	// The template has only examples for these options. Its last namespace is the one that skein/deploy needs.
 	examples := items(valueOf(c.options, "namespaces"))
 	for _, key := range []string{"connect", "namespaces", "handler_calls"} {
 		remove(c.options, key)
@@ -60,7 +61,7 @@ func (c *conversion) moveOptions() error {
 		return fmt.Errorf("found no gossip_keys in %s", c.located("SKEIN_SECRET"))
 	}
 	if namespaces := valueOf(c.options, "namespaces"); items(namespaces) != nil {
-		namespaces.Style = 0
+		namespaces.Style = 0 // block style, even if the variable had the form [...]
 		namespaces.Content = append(namespaces.Content, examples[len(examples)-1])
 	} else {
 		c.note("Move your namespaces to %s, and add this one for skein/deploy:", optionsFile)
@@ -93,8 +94,8 @@ func (c *conversion) moveSettingsFile() error {
 		isSecret := secretOption.MatchString(key.Value) || line != 0
 		switch {
 		case c.moveToKeyFile(key.Value, value):
-		case key.Value == "api_keys": // a variable has hidden them
-		case key.Value == "history_store" && c.valkey:
+		case key.Value == "api_keys": // had no effect, because a variable of Skein's Compose files overrode it
+		case key.Value == "history_store" && c.valkey: // valkey.yaml overrides it
 		case isSecret && slices.Contains([]string{"namespaces", "mounts"}, key.Value):
 			return fmt.Errorf("%s: line %d: this URL can have a secret, which would be committed; write ${NAME} "+
 				"instead, and give router, presence and edge that variable in app.yaml, from .env", path, line)
@@ -173,6 +174,7 @@ func (c *conversion) moveVariable(key string) error {
 	}
 
 	v := c.lookup(name)
+	// The Compose files of 0.15.0 set these options themselves, so a value in .env or the shell had no effect.
 	overridden := key == "namespaces" || key == "api_keys" || key == "history_store" && c.valkey
 	movable := len(values) == 0 && !v.computed
 	switch {
@@ -194,7 +196,8 @@ func isPublic(key, value string) bool {
 		!secretOption.MatchString(key) && !credentials.MatchString(value)
 }
 
-// setOption writes the value of a variable into skein.yaml, which reads a text as the variable did.
+// setOption writes the value of a variable into skein.yaml. Skein parses a text there as it parses a variable, so only
+// YAML's spellings of null need quotes. The options that are lists of objects become YAML.
 func (c *conversion) setOption(key, value string) error {
 	node := &yaml.Node{Kind: yaml.ScalarNode, Value: value}
 	if value == "null" || value == "~" {

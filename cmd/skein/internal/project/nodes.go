@@ -38,6 +38,7 @@ func parseOptions(text []byte) (*yaml.Node, error) {
 	return options, err
 }
 
+// expanded returns a deep copy of n, in which aliases and merge keys (<<) are replaced by their values.
 func expanded(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return expanded(n.Alias)
@@ -50,7 +51,7 @@ func expanded(n *yaml.Node) *yaml.Node {
 	}
 
 	merged := remove(&result, "<<")
-	for _, source := range append(items(merged), merged) {
+	for _, source := range append(items(merged), merged) { // merged is a list of mappings, or one mapping
 		for key, value := range entries(source) {
 			if valueOf(&result, key.Value) == nil {
 				result.Content = append(result.Content, key, value)

@@ -1,5 +1,8 @@
 // Package project is the command skein init. It writes a Compose project that needs no checkout of Skein, creates
 // its secrets, and updates it for a new release. The files come from package deploy.
+//
+// It also converts an old folder, which is the Compose setup that release 0.15.0 created; see [conversion]. In that
+// code, "supplied" means defined by Skein's Compose files, and "own" means added by the user.
 package project
 
 import (
@@ -46,7 +49,7 @@ type project struct {
 // initialize creates a project, or the missing secrets of an existing one.
 func (p *project) initialize() error {
 	switch {
-	case p.isReleasedFolder():
+	case p.isOldFolder():
 		return fmt.Errorf("%s is a folder of release 0.15.0; convert it with: skein init --update", p.dir)
 	case p.has(fleetFile):
 		return errors.Join(p.restoreScriptModes(), p.completeSecrets())
@@ -91,7 +94,7 @@ func (p *project) create() error {
 	if err := p.ignoreSecrets(); err != nil {
 		return err
 	}
-	if err := p.writeOwnFiles(); err != nil {
+	if err := p.writeSkeinFolder(); err != nil {
 		return err
 	}
 
@@ -116,7 +119,7 @@ func (p *project) create() error {
 // update rewrites Skein's own files.
 func (p *project) update(getenv func(string) string, readers Readers) error {
 	switch {
-	case p.isReleasedFolder():
+	case p.isOldFolder():
 		if err := p.convert(getenv, readers); err != nil {
 			return err
 		}
@@ -124,7 +127,7 @@ func (p *project) update(getenv func(string) string, readers Readers) error {
 		return fmt.Errorf("%s has no project to update; name its folder, or create one without --update", p.dir)
 	}
 
-	if err := p.writeOwnFiles(); err != nil {
+	if err := p.writeSkeinFolder(); err != nil {
 		return err
 	}
 
@@ -186,8 +189,8 @@ func (p *project) newName() (string, error) {
 	return fmt.Sprintf("%.24s-%.8s", name, strings.ToLower(rand.Text())), err
 }
 
-// writeOwnFiles writes the folder skein. It keeps the folders themselves, because running containers mount them.
-func (p *project) writeOwnFiles() error {
+// writeSkeinFolder replaces the files in the folder skein, but keeps its folders, because containers mount them.
+func (p *project) writeSkeinFolder() error {
 	for from, to := range map[string]string{
 		"project/skein": "skein", "compose": "skein", "haproxy": "skein/haproxy", "observability": "skein/observability",
 	} {

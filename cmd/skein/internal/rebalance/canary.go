@@ -87,7 +87,8 @@ func (r rolloutRun) try(ctx context.Context, rollout *fleetv1.Rollout) error {
 	return errors.Join(fmt.Errorf("the canary has failed: %w", err), notBack)
 }
 
-// prepare waits until the fleet is ready for a canary, whose target then gets all new clients for only a few seconds.
+// prepare waits until the fleet is ready for a canary, and returns the last snapshot. It waits before the canary
+// starts, because the target gets all new clients from then on, which should last only a few seconds.
 func (r rolloutRun) prepare(ctx context.Context, rollout *fleetv1.Rollout) (s snapshot, err error) {
 	if err := r.reach(ctx); err != nil {
 		return s, err
@@ -103,7 +104,7 @@ func (r rolloutRun) prepare(ctx context.Context, rollout *fleetv1.Rollout) (s sn
 		}
 
 		rollout.Ungrouped = choice.Ungrouped(s.status.GetOverrides(), rollout, s.edges)
-		s.name(&fleetv1.Overrides{Rollout: rollout})
+		s.assignGroups(&fleetv1.Overrides{Rollout: rollout})
 		failure, reason := choice.CheckCanary(s.status.GetOverrides(), rollout), hindrance(s, rollout)
 		if failure == nil && reason == "" {
 			reason = r.comparison.prepare(ctx, c, s)
@@ -160,16 +161,16 @@ func size(rollout *fleetv1.Rollout, s snapshot) {
 
 	c := rollout.GetCanary()
 	if c.GetPercent() > 0 {
-		const roundingError = 1e-12
+		const roundingError = 1e-12 // keeps Ceil from rounding up a result that should be a whole number
 		c.Clients = uint64(math.Ceil(c.GetPercent() * float64(all) / 100 * (1 - roundingError)))
 	}
-	c.Id = rand.Uint64N(math.MaxInt64) + 1 //nolint:gosec // no secret
+	c.Id = rand.Uint64N(math.MaxInt64) + 1 //nolint:gosec // no secret; 0 would mean no canary
 	c.Clients = min(c.GetClients(), all)
 	c.Limits = choice.Limits(edges, c.GetClients())
 }
 
 // goBack aborts the rollout of a failed canary, unless somebody else has changed it. After an interrupt, it only
-// stores the abort. seq is that of the overrides with the canary, or 0.
+// stores the abort. seq is the sequence number of the overrides that contain the canary, or 0 if it is unknown.
 func (r rolloutRun) goBack(ctx context.Context, rollout *fleetv1.Rollout, seq uint64, v *fleetv1.Verdict) error {
 	var w *watch
 	err := r.persist(context.WithoutCancel(ctx), func(ctx context.Context, c command.Fleet) (err error) {

@@ -13,12 +13,13 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-// trial decides from snapshots when a canary has its verdict. It does no I/O.
+// trial decides from snapshots when a canary has its verdict. It does no I/O. Its watch is nil until presence has
+// confirmed the canary. A canary has the size 0 if the source had no clients at its start; see [size].
 type trial struct{ *watch }
 
 func (t *trial) canary() *fleetv1.Canary { return t.stored.GetRollout().GetCanary() }
 
-// seq returns that of the overrides with the canary, or 0 if presence has not confirmed them.
+// seq returns the sequence number of the overrides that contain the canary, or 0 if presence has not confirmed them.
 func (t *trial) seq() uint64 {
 	if t.watch == nil {
 		return 0
@@ -46,7 +47,7 @@ func (t *trial) next(s snapshot) output.Update {
 		return output.Update{Line: "In effect now: " + view.String(), View: view, Done: true, Failure: errChanged}
 	}
 
-	t.unsure = time.Time{}
+	t.unsure = time.Time{} // The planner has the canary, which ends the wait that observe may have begun.
 	planned := s.status.GetCanary()
 	over := planned.GetId() == t.canary().GetId() && !planned.GetMoving()
 	if over {
@@ -103,7 +104,8 @@ func (t *trial) judge(v verdict, s snapshot) error {
 
 // doubtAboutEdges returns why the counts of the edges may not describe the fleet as it is now, or "".
 func (t *trial) doubtAboutEdges(s snapshot) string {
-	// A silent edge of the target may have rejected clients. One of the source may have all of them.
+	// An edge of the target that does not report may have rejected clients. If the source seemed to be empty, an edge
+	// of the source that does not report may have all its clients.
 	silent := t.unheardIn(t.to(), s)
 	if t.canary().GetClients() == 0 {
 		silent = cmp.Or(silent, t.unheardIn(t.from(), s))

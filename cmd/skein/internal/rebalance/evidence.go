@@ -13,27 +13,33 @@ import (
 // evidence collects what the edges have counted since the start of a rollout. It keeps each process apart, because a
 // restart resets the counters.
 type evidence struct {
-	from, to    string
-	established bool // the target has served before this rollout
-	began, now  time.Time
+	from, to    string    // the names of the source and the target
+	established bool      // the target has served before this rollout
+	began, now  time.Time // the times of the first and the latest snapshot
 	processes   map[processID]*process
 
-	moving      bool     // the planner has begun to move clients
-	early       counters // of both groups until then
+	// moving is true once the planner has begun to move clients. early has the counters of both groups for the
+	// earlyPeriod before that, from which [judgement.usualRate] estimates the normal rate of failures.
+	moving      bool
+	early       counters
 	earlyPeriod time.Duration
 
-	// A canary's target gets the new clients only until its moves are over. Later rejections are those of strangers.
+	// movesOver is when the planner finished the moves of a canary. [trial.next] sets it, so it stays zero in a plain
+	// rollout. From then on, load balancers send new clients to the source again.
 	movesOver time.Time
-	entry     counters // of the target, for as long as clients can reach it
-	entryEnd  time.Time
+	// entry has the target's counters from began to entryEnd. Both stop changing lateReports after movesOver, because
+	// the connections that the target rejects after that do not come from the canary's clients.
+	entry    counters
+	entryEnd time.Time
 
 	differing              []string // the options in which the groups differ, as far as they are known
-	mostOpen, mostChannels float64  // that the target has had at once
-	testers, testChannels  float64  // that it had before the clients came
+	mostOpen, mostChannels float64  // the target's peak numbers of connections and channels, including the testers'
+	testers, testChannels  float64  // the numbers of the testers' connections and channels
 	dips                   dips
 
-	moved, returned float64   // returned is the part of moved that accepted connections can explain
-	active          time.Time // when one of the two has last grown
+	moved    float64   // the number of clients that the source has moved
+	returned float64   // how many of them can have reconnected, given the connections that the target has accepted
+	active   time.Time // when moved or returned last grew
 }
 
 // lateReports is the time after which load balancers have followed new weights, and edges have reported the result.
@@ -46,9 +52,9 @@ type processID struct {
 
 // process is one run of an edge.
 type process struct {
-	first, last *fleetv1.Edge // first is nil if the process has started later than the rollout
-	appeared    time.Time
-	missed      time.Time // since when the snapshots lack it; zero while they have it
+	first, last *fleetv1.Edge // its first and latest report; first is nil if it started later than the rollout
+	appeared    time.Time     // when a snapshot first had its report
+	missed      time.Time     // since when it counts as ended; zero while it runs
 }
 
 func newEvidence(stored *fleetv1.Overrides, before snapshot) *evidence {
@@ -72,7 +78,8 @@ func (v *evidence) note(s snapshot) {
 
 	source, target := v.count(v.from), v.count(v.to)
 
-	// The first reports can still have the clients of a skein verify that has just ended.
+	// Until the target accepts a connection, all its clients are testers. The first reports can still have the clients
+	// of a skein verify that has just ended, so the testers are also counted again if some leave before the first move.
 	testersLeft := v.moved == 0 && target.open < v.testers
 	if target.fresh.accepted == 0 || testersLeft {
 		v.testers, v.testChannels = target.open, target.channels
@@ -114,7 +121,8 @@ func (v *evidence) noteProcesses(s snapshot) {
 		v.processes[id].last, v.processes[id].missed = e, time.Time{}
 	}
 
-	// A presence instance that has just started lacks the reports of healthy edges too.
+	// A process without a report has ended if another incarnation has replaced it. Otherwise it may still run in two
+	// cases: a router is still attached to it, or the snapshot has no edges at all, as after a start of presence.
 	for id, p := range v.processes {
 		if listed[id] || !p.missed.IsZero() {
 			continue
@@ -157,8 +165,8 @@ func (v *evidence) crashed() []*process {
 	return all
 }
 
-// crashes returns the id of the target's edge that has crashed last, or "". repeatedly reports that it had itself
-// started after a crash.
+// crashes returns the id of the target's edge that has crashed last, or "". repeatedly reports that this process had
+// started after an earlier crash, which suggests a crash loop.
 func (v *evidence) crashes() (edge string, repeatedly bool) {
 	all := v.crashed()
 	if len(all) == 0 {
@@ -187,12 +195,13 @@ func (v *evidence) count(group string) (t tally) {
 	return t
 }
 
-// usual returns the counts of the old group, with those of the new one from the time in which it has served before.
+// usual returns the baseline with which a verdict compares the target: the counts of the source. If the target has
+// served before, its counts up to the start of the rollout are part of the baseline too.
 func (v *evidence) usual() tally {
 	t := v.count(v.from)
 	for _, p := range v.processes {
 		if v.established && p.last.GetGroup() == v.to {
-			t.add(&process{first: p.first, last: p.first})
+			t.add(&process{first: p.first, last: p.first}) // as if it had not reported since the start
 		}
 	}
 	return t

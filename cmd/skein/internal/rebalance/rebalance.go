@@ -1,4 +1,15 @@
 // Package rebalance has the commands that move clients between edges: rebalance, drain and rollout.
+//
+// The code for rollouts uses these terms:
+//
+//   - The source is the old group of edges (--from), and the target is the new group (--to).
+//   - A canary moves only a few clients, and moves them back if the target fails them. A plain rollout moves all.
+//   - A visitor is a client that connects by itself during a rollout, and not because an edge has moved it.
+//   - A tester is a client that the target has before the rollout sends it any, such as one of skein verify.
+//   - A forgotten page is an open browser tab that keeps being rejected, for example because its token has expired.
+//
+// The command takes a [snapshot] of the fleet every second. The [evidence] accumulates the edges' counters from these,
+// a [verdict] compares the two groups, and a [watch], or a [trial] for a canary, decides when the command ends.
 package rebalance
 
 import (

@@ -68,7 +68,7 @@ func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			case !f.continues:
 				return run.roll(cmd.Context(), request(r))
 			case !given("rate"):
-				r.Rate = 0
+				r.Rate = 0 // keeps the rate of the canary
 			}
 			return run.proceed(cmd.Context(), r)
 		},

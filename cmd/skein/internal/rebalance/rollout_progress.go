@@ -36,11 +36,11 @@ type rolledView struct {
 
 // tracker stores earlier states of a rollout to compute its rate.
 type tracker struct {
-	first, last *part // of the group that is emptied
-	at          time.Time
-	rate        float64
-	total       uint64 // maximum number of connections of both groups
-	empty       int    // consecutive updates without a connection
+	first, last *part     // the old group's totals in the first update, and when the rate was last measured
+	at          time.Time // the time of last
+	rate        float64   // moves per second
+	total       uint64    // the peak number of connections of both groups together
+	empty       int       // consecutive updates in which the old group had no connection
 
 	held map[string]uint64 // connections in the last report of each edge of the old group, by id
 }
@@ -135,7 +135,7 @@ func (t *tracker) measure(from part, now time.Time) {
 	}
 }
 
-// refilled reports whether the old group has more clients than its small weight explains.
+// refilled reports whether the old group has more clients than its small remaining load-balancer weight explains.
 func (v rolledView) refilled() bool {
 	return v.Left > 0 && !choice.Unused(int(v.Left), int(v.There)) //nolint:gosec // bounded by presence
 }

@@ -26,7 +26,8 @@ type rolloutRun struct {
 	comparison *comparison // nil if the command does not judge
 }
 
-// aside returns the run for a wait before the rollout. JSON output has only the updates of the rollout itself.
+// aside returns a copy of r that prints text to standard error. It is for a wait before the rollout, because JSON
+// output must have only the updates of the rollout itself.
 func (r rolloutRun) aside() rolloutRun {
 	r.out = &output.Printer{Stdout: r.out.Stderr}
 	return r
@@ -45,7 +46,7 @@ type snapshot struct {
 	at      time.Time
 	edges   []*fleetv1.Edge
 	unheard []*fleetv1.UnheardEdge
-	status  *fleetv1.Status // read after the edges, so that they show no move that it does not announce
+	status  *fleetv1.Status // read after the edges, so it is at least as recent as their reports
 
 	differing []string // the options in which the groups of the rollout differ, as far as they are known
 }
@@ -67,8 +68,9 @@ func listEdges(ctx context.Context, c command.Fleet) (snapshot, error) {
 	return snapshot{at: time.Now(), edges: resp.GetFleet().GetEdges(), unheard: resp.GetFleet().GetUnheard()}, nil
 }
 
-// name gives the edges the groups that they have in a rollout. Their reports show these only a second after its start.
-func (s snapshot) name(o *fleetv1.Overrides) {
+// assignGroups sets each edge's group to the one that it has in the rollout of o, which can adopt the edges without a
+// group. Their own reports show that only a second after the start of the rollout.
+func (s snapshot) assignGroups(o *fleetv1.Overrides) {
 	for _, e := range s.edges {
 		e.Group = choice.GroupIn(o, e.GetGroup())
 	}
@@ -118,7 +120,7 @@ func (r rolloutRun) wait(ctx context.Context, goesOn string, next func(snapshot)
 		}
 
 		if r.comparison != nil {
-			s.name(s.status.GetOverrides())
+			s.assignGroups(s.status.GetOverrides())
 			r.comparison.update(ctx, c, s)
 			s.differing = r.comparison.differences.Keys
 		}

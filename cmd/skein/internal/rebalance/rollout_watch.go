@@ -28,19 +28,21 @@ type watch struct {
 	progress tracker
 	still    standstill
 	evidence *evidence
-	judged   *verdict // of a plain rollout that has ended with one
+	judged   *verdict // the final verdict of a plain rollout, or nil; [rolloutRun.record] stores it
 
 	inEffect bool // the latest snapshot had this rollout
-	emptied  time.Time
-	waiting  time.Time // since the old group was first empty; only a crash resets it
-	stalled  time.Time
-	failing  time.Time // since when each snapshot has had a failed verdict
-	unsure   time.Time // since when presence lacks the reports or the overrides that a result needs
-	unseen   time.Time // since when the new group runs, but presence hears no ready edge of it
+
+	// Each of these times is zero until its condition occurs.
+	emptied time.Time // when the old group became empty; returning clients or a crash reset it
+	waiting time.Time // when the old group first became empty; only a crash resets it
+	stalled time.Time // when the planner reported that it has given up its moves
+	failing time.Time // since when each snapshot has had a failed verdict
+	unsure  time.Time // since when presence lacks the reports or the overrides that a result needs
+	unseen  time.Time // since when the new group runs, but presence hears no ready edge of it
 }
 
 func newWatch(stored *fleetv1.Overrides, before snapshot) *watch {
-	before.name(stored)
+	before.assignGroups(stored)
 	return &watch{stored: stored, before: before, evidence: newEvidence(stored, before)}
 }
 
@@ -50,7 +52,7 @@ func (w *watch) to() string   { return w.stored.GetRollout().GetTo() }
 // rollout returns the update of a plain rollout. It succeeds if the old group is empty, and the new one has not
 // failed its clients.
 func (w *watch) rollout(s snapshot) output.Update {
-	u := w.abort(s)
+	u := w.abort(s) // A plain rollout waits for the same moves as an abort, and then for a verdict.
 	view, hasProgress := u.View.(rolledView)
 	if !hasProgress {
 		return u
@@ -115,7 +117,8 @@ func (w *watch) hasWaited(v verdict, now time.Time) bool {
 	return isOver || now.Sub(w.emptied) >= afterMoves
 }
 
-// abort returns the update of a rollout that has nowhere else to go. It succeeds if the old group is empty.
+// abort returns the update of the moves alone, and succeeds if the old group is empty. That is all that an abort waits
+// for: it needs no verdict, because its clients have no other group to go to.
 func (w *watch) abort(s snapshot) output.Update {
 	if u, ours := w.observe(s); !ours {
 		return u
@@ -143,7 +146,7 @@ func (w *watch) abort(s snapshot) output.Update {
 
 // observe records a snapshot. It returns an update, and false, unless the rollout is still that of this command.
 func (w *watch) observe(s snapshot) (u output.Update, ours bool) {
-	s.name(w.stored)
+	s.assignGroups(w.stored)
 	w.evidence.note(s)
 
 	o := s.status.GetOverrides()
@@ -233,7 +236,8 @@ func (w *watch) lacksTarget(view rolledView, s snapshot) error {
 
 // obstacle returns why the moves will not end by themselves, or nil.
 func (w *watch) obstacle(s snapshot) error {
-	// Clients also return to their edges if the new one crashes, and the reports show that later than the stall.
+	// The moves also stall if an edge of the new group crashes, but the reports show the crash later. So a stall ends
+	// the command only after afterMoves, which lets the error name the crash.
 	stall := unlessStalled(output.Update{}, s.status).Failure
 	if stall != nil {
 		w.stalled = cmp.Or(w.stalled, s.at)

@@ -34,8 +34,8 @@ type verdict struct {
 	Options  []string  `json:"differing_options,omitempty"`
 
 	from, to        string
-	needsChannels   bool // so many clients of the old group would have had a channel
-	joinsAreUnknown bool // only an estimate for the old group excuses the rejected joins, and would excuse any
+	needsChannels   bool // see [judgement.needsChannels]
+	joinsAreUnknown bool // the join check passes only on an estimate for the old group, and could not fail at all
 }
 
 // failure counts the failures of the new group for one cause.
@@ -54,7 +54,11 @@ func (v verdict) hasArrivals() bool {
 	return v.Accepted > 0 && (v.Channels > 0 || !joinsFail && !v.needsChannels)
 }
 
-// judgement has the counts for one verdict.
+// judgement has the counts for one verdict. Edges mostly count failed attempts, whereas a [check] needs clients. So
+// connects, streams, stays, joins and pushes each estimate how many clients the new group has, and how many it fails.
+//
+// source is the baseline from [evidence.usual]. In a [tally], held is the number of connections at the start of the
+// command, fresh counts from then, and lifetime counts from the start of the edges.
 type judgement struct {
 	*evidence
 
@@ -86,10 +90,10 @@ func (v *evidence) verdict(canary bool) verdict {
 	return result
 }
 
-// isIdle reports whether neither group has had clients to deploy.
+// isIdle reports whether both groups were empty at the start, and no client has been moved since.
 func (j judgement) isIdle() bool { return j.source.held+j.source.fresh.moved+j.target.held == 0 }
 
-// connections returns those that the new group has had.
+// connections returns how many connections the new group has had. A canary omits those that were open at its start.
 func (j judgement) connections() float64 {
 	if j.canary {
 		return j.target.fresh.accepted
@@ -105,7 +109,8 @@ func (j judgement) atOnce() float64 {
 	return j.mostOpen
 }
 
-// needsChannels reports whether the new group has too many clients for all of them to be guests who join nothing.
+// needsChannels reports whether the new group's clients lack channels of their own, and are too many to all be guests.
+// A guest is a client that joins nothing. The old group's channels per connection give the usual share of guests.
 func (j judgement) needsChannels() bool {
 	guests := max(1-j.source.heldChannels/max(j.source.held, 1), 0)
 	all := newCheck(toJoin, j.atOnce(), j.atOnce(), guests)
@@ -116,7 +121,7 @@ func (j judgement) needsChannels() bool {
 	return all.fails() && !hasOwn
 }
 
-// connects estimates the clients that are left outside from their attempts.
+// connects estimates from the rejected attempts how many clients are left outside, unable to connect.
 func (j judgement) connects() check {
 	rejections := j.excess(ofConnections)
 	if j.canary {
@@ -130,7 +135,9 @@ func (j judgement) connects() check {
 	earlier := j.earlier(ofConnections) / connectTries
 	stopped := min(j.stoppedStreams(), rejections)
 	outside := stopped + (rejections-stopped)/connectTries + earlier
-	if !j.isIdle() { // a client that has arrived was rejected only until it had fetched a new token
+	if !j.isIdle() {
+		// A client may be rejected only until it has fetched a new token. So the estimate is limited to the old
+		// group's clients that have not arrived.
 		old := j.count(j.from)
 		gained := j.target.open - j.target.held
 		outside = min(outside, max(max(old.held, old.fresh.moved)-gained, 0)+earlier)
@@ -146,8 +153,8 @@ func (j judgement) streams() check {
 	return c
 }
 
-// stoppedStreams returns the streams that the old group would not have rejected. Their count has no reasons, so the
-// rejections, which have them, limit it.
+// stoppedStreams returns how many more streams the new group has rejected than the old one would have. Edges count
+// these without a reason, so the result is limited to the excess rejections, which are compared reason by reason.
 func (j judgement) stoppedStreams() float64 {
 	stopped, rejections := j.excess(ofStreams), j.excess(ofConnections, ofJoins)
 	if j.source.lacksStreams { // each of the old group's rejections may have stopped a stream
@@ -166,15 +173,16 @@ func (j judgement) stays() check {
 		lost += max(j.excess(ofLosses)-j.target.held, 0)
 	}
 
-	// A client reconnects after a close, so the usual ones are no further clients. The usual losses are visits that have
-	// ended, and count as served.
+	// A client reconnects after a close, so each usual close has added a connection, but no client. The usual losses
+	// are visits that have ended, and count as served.
 	return newCheck(toStay, j.connections()-usualCloses, lost, 0)
 }
 
+// joins compares the clients whose joins are rejected. For edges of 0.15.0, it estimates them from the rejections.
 func (j judgement) joins() check {
 	lost := j.target.fresh.joiners + j.stillFailing(ofJoins, j.target.lifetime.joiners-j.target.fresh.joiners)
 	if j.target.lacksJoiners {
-		lost = j.target.fresh.sum(ofJoins) / (j.rejoins() + 2) // the first attempts come sooner
+		lost = j.target.fresh.sum(ofJoins) / (j.rejoins() + 2) // phoenix.js makes its first retries sooner
 	}
 	return newCheck(toJoin, j.clients(), lost, j.usualJoiners()*j.familiar(ofJoins))
 }
@@ -225,7 +233,8 @@ func (j judgement) clients() float64 {
 	return max(j.connections()-j.target.fresh.sum(ofCloses), j.atOnce())
 }
 
-// usualShare divides a number of connections by all that the old group has had, counted as in clients.
+// usualShare returns n as a share of all connections that the old group has had. Like [judgement.clients], it omits
+// the reconnects after a close.
 func (j judgement) usualShare(n float64) float64 {
 	return n / max(j.source.lifetime.accepted-j.source.lifetime.sum(ofCloses), j.source.held, 1)
 }
@@ -254,7 +263,8 @@ func (j judgement) excess(kinds ...string) (sum float64) {
 	return sum
 }
 
-// counted returns the failures of the new group for a cause.
+// counted returns the failures of the new group for a cause. Rejected connections and streams count only until
+// [evidence.entryEnd].
 func (j judgement) counted(why cause) float64 {
 	if why.kind == ofConnections || why.kind == ofStreams {
 		return j.entry.failures[why]
@@ -271,8 +281,9 @@ func (j judgement) expected(why cause) float64 {
 		return noise * ofVisitors
 	}
 
-	// A connection ends only once. The moved clients of a canary have just their share of the old group's ends. One
-	// client that is closed again and again can make that share look like all, so closes excuse at most half of them.
+	// A connection ends only once, so the old group's whole rate would excuse the end of each of a canary's few
+	// clients. The moved clients therefore get only the share of the old group's connections that end in this time. One
+	// client that is closed again and again can raise that share to 100%, so for closes it is at most 50%.
 	moved := min(j.source.fresh.moved, j.atOnce())
 	share := min(noise*rate*j.now.Sub(j.began).Seconds()/max(j.source.held, 1), 1)
 	if why.kind == ofCloses {
@@ -290,7 +301,7 @@ func (j judgement) usualRate(why cause) float64 {
 	return max(j.source.average.failures[why], during, rate(early, j.earlyPeriod))
 }
 
-// failures lists those of the new group, which only explain the verdict.
+// failures lists the failures of the new group by cause. The list explains the verdict, and decides no check.
 func (j judgement) failures() []failure {
 	all := []failure{}
 	byName := func(a, b cause) int { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.reason, b.reason)) }

@@ -90,7 +90,8 @@ func (c *Config) omittedKeys() error {
 	return nil
 }
 
-// plan is the configuration of each part of the process. The options of both commands lead to one.
+// plan is the configuration of each part of the process, for skein dev or skein serve. Config has the options as the
+// user gave them, and edge, router and presence are the complete configurations that are derived from these.
 type plan struct {
 	Config
 
@@ -119,8 +120,8 @@ func (c *Config) plan() *plan {
 	e.Loaded = c.Loaded
 	e.Sockets = c.Sockets
 	e.Settings = c.Settings
-	e.Config = c.Config
-	e.Delay, e.Spread = 0, 0
+	e.Config = c.Config      // the options of telemetry
+	e.Delay, e.Spread = 0, 0 // drain_delay and drain_spread
 
 	p.router.Solo, p.presence.Solo = true, true
 	p.router.Settings = c.Settings

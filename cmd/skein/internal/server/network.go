@@ -118,7 +118,7 @@ func (a addresses) json() string {
 
 // port is the listener of a router or presence instance. It accepts backends over TCP, and
 // [port.inner] accepts the other services of the process in memory. It marks their connections, so
-// that the gate can tell them apart.
+// that the check of API keys lets their calls through; see [grpccall.MarkOwn].
 type port struct {
 	net.Listener
 	id      string

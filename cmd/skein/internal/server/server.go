@@ -47,8 +47,8 @@ func newServer(ctx context.Context, current func() *plan, stderr io.Writer) (*se
 	p := current()
 	process, err := assembly.New(ctx, assembly.Options{
 		Name: "skein-" + p.command(), ID: p.command(), Telemetry: p.Config.Config, Guest: !p.production,
-		// Gates recognize the connections of [network.dial]. With a key of its own, presence also calls
-		// the router if backends need keys.
+		// The check of API keys admits the connections of [network.dial] whatever their key. But presence calls a
+		// router that requires keys only if it has one itself, so it gets a random one.
 		Security: rpc.SecuritySettings{TLS: p.router.TLS, Keys: p.router.List, OwnKey: rand.Text()},
 	}, stderr)
 	if err != nil {

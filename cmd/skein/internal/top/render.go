@@ -168,7 +168,7 @@ func (h *history) head(s screen) []string {
 	lines = append(lines, cut(members, s.width))
 	if h.agreement != "" {
 		style := s.theme.good
-		if !strings.HasPrefix(h.agreement, "View") {
+		if !strings.HasPrefix(h.agreement, "View") { // see fleet.agreement in package cli
 			style = s.theme.bad
 		}
 		lines = append(lines, style.Render(cut(h.agreement, s.width)))
