@@ -98,18 +98,18 @@ type Bridge struct {
 
 	sendQueue sendQueue
 	groups    [ring.Groups]group
-	statusDue atomic.Bool
-	yield     atomic.Bool
-	wake      chan struct{} // capacity one
+	statusDue atomic.Bool   // the session should send a status; receiver.go sets it too
+	yield     atomic.Bool   // set by [Bridge.Yield] until the session has delayed a batch
+	wake      chan struct{} // wakes the session; capacity one
 	health    health
 	counts    counts
 }
 
 // group is the subscription of one group of topics.
 //
-// A group is unwanted at first, and stays wanted once it is. It receives from when Redis has confirmed its
-// subscription until that ends. If it has missed something, the next confirmation reports an interruption before
-// receives is set.
+// wanted is set when this process first needs the group, and is never cleared. receiver.go sets receives when Redis
+// confirms the subscription, and clears it when the subscription ends. If missed is set, the next confirmation reports
+// an interruption before it sets receives.
 type group struct {
 	wanted, receives atomic.Bool
 	missed           atomic.Bool // it was wanted, but not received
@@ -176,12 +176,12 @@ func (b *Bridge) SendFence(f *meshv1.SiteFence) {
 // Drop removes the publishes of a topic that still wait. If there are any, it reports their loss to the other sites.
 func (b *Bridge) Drop(topic string) { b.sendQueue.drop(topic) }
 
-// Yield delays the next items by two round trips, so that those which another process of this
+// Yield delays the next items by a little more than two round trips, so that the items that another process of this
 // site has already queued arrive first.
 func (b *Bridge) Yield() { b.yield.Store(true) }
 
-// Receives reports whether this process receives the items of a group. If it does not, it will
-// soon. While the other sites are unreachable, the result is true.
+// Receives reports whether this process receives the items of a group. The first call for a group also requests its
+// subscription. While the other sites are unreachable, the result is true.
 func (b *Bridge) Receives(group int) bool {
 	g := &b.groups[group]
 	wasWanted := g.wanted.Swap(true)

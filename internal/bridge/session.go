@@ -35,6 +35,7 @@ func (b *Bridge) Run(ctx context.Context, to Receiver) error {
 
 		b.setProblem(ctx, err)
 		b.sendQueue.noteFailure(nil, time.Now())
+		// Until the next session, this process misses the messages of every group that it needs.
 		for i, interested := range to.Interests() {
 			b.groups[i].missed.Store(interested || b.groups[i].wanted.Load())
 		}
@@ -92,7 +93,7 @@ func (b *Bridge) connect(ctx context.Context, to Receiver) error {
 	fail(err)
 	s.receivers.Wait()
 	if err != nil {
-		return context.Cause(alive)
+		return context.Cause(alive) // the first failure, which may be that of a receiver
 	}
 	return nil
 }

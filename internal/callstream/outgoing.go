@@ -31,7 +31,7 @@ type outgoing struct {
 	done   func(sent bool, err error)
 
 	// These describe the current attempt.
-	second  bool // an earlier stream has ended without sending the call
+	retried bool // an earlier stream has ended without sending the call
 	stream  *clientStream
 	courier edgeCourier
 	span    context.Context
@@ -101,13 +101,14 @@ func (o *outgoing) send() {
 	o.stream.start(o, m)
 }
 
-// receive takes the result of an attempt. The router has published the broadcasts of a push, so little more than the
-// reply is left, and the caller does that itself. Other results get a goroutine: a join or a large response would
-// delay the results behind it, and a failure can arise under a lock, or within [Client.Start].
+// receive takes the result of an attempt, and usually finishes the call in a new goroutine: a join or a large response
+// would delay the results behind it, and a failure can arise under a lock, or within [Client.Start]. Two successes
+// need no new goroutine. After a small push, little more than the reply is left, because the router has published the
+// broadcasts. The read of a history in the same process already has a goroutine to itself, at the router.
 func (o *outgoing) receive(r *meshv1.HandlerResult) {
 	littleWork := o.kind == Push && r.GetFailure() == nil && len(r.GetResponse()) <= largeItem
-	ownGoroutine := o.kind == History && o.stream.pipe != nil && r.GetFailure() == nil // that of the router's call
-	if littleWork || ownGoroutine {
+	localRead := o.kind == History && o.stream.pipe != nil && r.GetFailure() == nil
+	if littleWork || localRead {
 		o.finish(r)
 		return
 	}
@@ -129,9 +130,9 @@ func (o *outgoing) finish(r *meshv1.HandlerResult) {
 		return
 	}
 
-	// The stream may be the one to an earlier process at the address, so the next one gets what it has not sent.
-	if !sent && !o.second && o.stream.hasEnded() {
-		o.second = true
+	// The stream may have led to an earlier process at this address, so an unsent call gets one attempt on a new one.
+	if !sent && !o.retried && o.stream.hasEnded() {
+		o.retried = true
 		o.begin()
 		return
 	}
@@ -158,8 +159,9 @@ func (o *outgoing) read(r *meshv1.HandlerResult) (sent bool, _ error) {
 	return true, nil
 }
 
+// end reports the outcome to the caller of [Client.Start]. If sent is false, another router may take the call.
 func (o *outgoing) end(sent bool, err error) {
-	switch status.Code(err) { //nolint:exhaustive // the other codes say nothing about that
+	switch status.Code(err) { //nolint:exhaustive // the other codes leave sent as it is
 	case codes.FailedPrecondition, codes.Unimplemented: // the router has other namespaces, or lacks the method
 		sent = false
 	}

@@ -25,8 +25,8 @@ type pending struct {
 	message  *meshv1.HandlerCall // nil once it was sent, so that a slow call does not keep it
 	timer    *time.Timer
 	unwatch  func() bool // nil unless the call can be cancelled alone
-	extended time.Time   // when the router has last asked for more time; zero if it has not
-	overdue  bool        // the call uses that time, and can no longer be cancelled
+	extended time.Time   // when the router has last extended the call, see [Handler.Serve]; zero if never
+	overdue  bool        // the call has outlasted its first deadline, and can no longer be cancelled
 }
 
 func (p *pending) sent() bool { return p.message == nil }
@@ -43,6 +43,8 @@ func abandoned(reason error) *meshv1.HandlerResult {
 // start takes a call over, and sends it.
 func (s *clientStream) start(o *outgoing, m *meshv1.HandlerCall) {
 	ctx, courier := o.ctx, o.courier // after add, another goroutine may own o
+
+	// If ctx ends only together with the client, the end of the stream fails the call, so ctx needs no watch.
 	endsWithStream := ctx.Done() == o.client.stopping
 
 	p := &pending{call: o, message: m, deadline: o.Deadline, timeout: o.Deadline.Sub(o.began)}
@@ -124,7 +126,9 @@ func (s *clientStream) settle(r *meshv1.HandlerResult) {
 	}
 }
 
-// expire sends no cancellation, because the router has the deadline, and must count a timeout.
+// expire fails a call whose timer has fired, unless the router has extended it. Without an extension, p.extended is the
+// zero time, so no time is left. expire sends no cancellation, because the router has the deadline too, and must count
+// a timeout.
 func (s *clientStream) expire(p *pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,6 +152,6 @@ func (s *clientStream) cancel(p *pending) {
 
 	s.remove(p).receive(abandoned(context.Canceled))
 	if p.sent() {
-		s.out.note(p)
+		s.out.note(p) // [clientStream.pack] turns this second entry into a cancellation
 	}
 }

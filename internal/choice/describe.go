@@ -30,7 +30,7 @@ func Describe(status *fleetv1.Status, edges []*fleetv1.Edge, now time.Time) *fle
 		return s
 	}
 
-	if r.GetAbort() {
+	if r.GetAbort() { // an abort is stored as the reverse rollout, but the state names the original direction
 		s.From, s.To = r.GetTo(), r.GetFrom()
 	}
 	for _, e := range edges {
@@ -40,7 +40,7 @@ func Describe(status *fleetv1.Status, edges []*fleetv1.Edge, now time.Time) *fle
 	}
 
 	v := o.GetVerdict()
-	if v.GetFrom() != s.GetFrom() || v.GetTo() != s.GetTo() {
+	if v.GetFrom() != s.GetFrom() || v.GetTo() != s.GetTo() { // the verdict is about another rollout
 		v = nil
 	}
 	s.Details = v.GetDetails()
@@ -54,8 +54,9 @@ func Describe(status *fleetv1.Status, edges []*fleetv1.Edge, now time.Time) *fle
 	}
 
 	failed := s.GetStage() == fleetv1.RolloutStage_ROLLOUT_STAGE_FAILED
-	doubted := failed && !r.GetAbort() || Canary(r) != nil && s.GetStage() != fleetv1.RolloutStage_ROLLOUT_STAGE_PASSED
-	s.CanResume = r.GetPaused() && !doubted
+	failedWithoutAbort := failed && !r.GetAbort()
+	canaryNotPassed := Canary(r) != nil && s.GetStage() != fleetv1.RolloutStage_ROLLOUT_STAGE_PASSED
+	s.CanResume = r.GetPaused() && !failedWithoutAbort && !canaryNotPassed
 	s.CanPause = !r.GetPaused() && (s.GetLeft() > 0 || r.GetAbort() || failed)
 	s.CanAbort = Of(o).GetAbortable()
 	return s
@@ -88,7 +89,7 @@ func isAwaited(v *fleetv1.Verdict, now time.Time) bool {
 	return pending && now.Sub(v.GetTime().AsTime()) < verdictDue
 }
 
-// stage returns the stage of a rollout, and its summary. v may be nil.
+// stage returns the stage of a rollout, and its summary. v may be nil. awaited says that a verdict may still arrive.
 func stage(
 	s *fleetv1.RolloutState, r *fleetv1.Rollout, v *fleetv1.Verdict, awaited bool,
 ) (fleetv1.RolloutStage, string) {

@@ -71,14 +71,14 @@ type Watch struct {
 	pending   pending
 	since     time.Time // since when the fleet has looked like the pending event
 	served    time.Time // the last time that the chosen group may have served
-	ungrouped bool      // the last time that a side ran alone, it was the edges without a group
+	ungrouped bool      // edges without a group ran at the latest step that found no green edge
 }
 
 // pending is an event that happens if the fleet stays as it is. The zero value is none.
 type pending struct {
 	event Event
-	named pair
-	after time.Duration
+	named pair          // the groups that the event names
+	after time.Duration // how long the fleet must stay as it is
 }
 
 // Step looks at the fleet, about once a second. It returns the next choice, or nil if the choice stays.
@@ -135,8 +135,8 @@ func upcoming(c *fleetv1.Choice, f Fleet) pending {
 	}
 }
 
-// aloneIn returns the event for blue or green, if one of them serves without the other. It does not count if it waits
-// beside a group with another name, or beside edges that may still become its counterpart.
+// aloneIn returns the event for blue or green, if one of them serves without the other. A group does not count as alone
+// if a group with another name has nearly all clients, or if edges without a group run, which may become the other one.
 func aloneIn(f Fleet) pending {
 	for _, groups := range []pair{{Blue, Green}, {Green, Blue}} {
 		alone := f.ready()[groups.chosen] && !f.runs(groups.waiting) && !f.runs("")

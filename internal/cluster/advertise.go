@@ -66,7 +66,7 @@ func (m Machine) with(device string, network netip.Prefix) Machine {
 	return m
 }
 
-// NeedsSeeds reports whether the seeds can change the choice: there are several addresses, or no private one.
+// NeedsSeeds reports whether the seeds affect the advertised address: the machine has several, or no private one.
 func (m Machine) NeedsSeeds() bool { return len(m.own) > 1 || !m.private().IsValid() }
 
 // first returns the first address that matches and is not on a bridge, or an invalid one.
@@ -111,8 +111,8 @@ func (m Machine) route(ctx context.Context, seeds []netip.AddrPort) netip.Addr {
 	var routes []netip.Addr
 	for _, seed := range seeds {
 		from := m.source(ctx, seed)
-		container := private.IsValid() && slices.Contains(m.bridges, from) // of this machine
-		if from.IsGlobalUnicast() && !container && !slices.Contains(routes, from) {
+		inLocalContainer := private.IsValid() && slices.Contains(m.bridges, from)
+		if from.IsGlobalUnicast() && !inLocalContainer && !slices.Contains(routes, from) {
 			routes = append(routes, from)
 		}
 	}
@@ -145,21 +145,22 @@ func (m Machine) defaultRoute(ctx context.Context) netip.Addr {
 // no seed is there. complete is false if some seeds are unknown. Gossip cannot change its address later.
 func (m Machine) Gossip(ctx context.Context, seeds []netip.AddrPort, complete bool) netip.Addr {
 	// The candidates are in the order of preference, and the first valid one wins.
-	usual := m.defaultRoute(ctx)
+	byDefaultRoute := m.defaultRoute(ctx)
 	candidates := []netip.Addr{m.route(ctx, seeds)}
 
-	if !complete && len(seeds) == 0 && m.endsAtHost(usual) {
+	// No seed is known yet, and a default route that ends at the host of a virtual machine reaches no other member.
+	if !complete && len(seeds) == 0 && m.endsAtHost(byDefaultRoute) {
 		candidates = append(candidates, m.first(func(a netip.Addr) bool { return internal(a) && !m.endsAtHost(a) }))
 	}
-	if internal(usual) {
-		candidates = append(candidates, usual)
+	if internal(byDefaultRoute) {
+		candidates = append(candidates, byDefaultRoute)
 	}
 
 	candidates = append(candidates, m.private())
-	if len(m.bridges) == 0 { // beside a bridge, a service has the default route too
+	if len(m.bridges) == 0 { // with a bridge, the default route comes first, as in [Machine.Service]
 		candidates = append(candidates, m.first(internal))
 	}
-	candidates = append(candidates, usual, m.first(netip.Addr.IsValid))
+	candidates = append(candidates, byDefaultRoute, m.first(netip.Addr.IsValid))
 	candidates = append(candidates, m.bridges...)
 
 	for _, seed := range seeds {

@@ -33,8 +33,9 @@ type Others struct {
 	Port    uint16           // of the service of this process
 }
 
-// Service returns the address for a service, or an invalid one if there is none. That is the first private address,
-// unless other machines have only the network of the seeds. It is not certain before one of them runs.
+// Service returns the address for a service, or an invalid one if there is none. There are two candidates: private is
+// the first private address, and route is the address from which this machine reaches its seeds. private wins, unless
+// the other machines reach only route. If the candidates differ, the result is a guess until another machine runs.
 func (m Machine) Service(ctx context.Context, f Others) (host netip.Addr, certain bool) {
 	route, private := m.route(ctx, f.Seeds), m.private()
 	if v4 := m.first(func(a netip.Addr) bool { return a.IsPrivate() && a.Is4() }); route.Is4() && v4.IsValid() {
@@ -50,7 +51,7 @@ func (m Machine) Service(ctx context.Context, f Others) (host netip.Addr, certai
 		return route, true
 	}
 
-	proven := m.ask(ctx, f, private, route)
+	proven := m.probeOthers(ctx, f, private, route)
 	if proven.IsValid() {
 		return proven, true
 	}
@@ -68,9 +69,9 @@ func (m Machine) endsAtHost(private netip.Addr) bool {
 	})
 }
 
-// ask returns private if another machine reaches it, and route if other machines run and none does. The result
-// is invalid if none runs.
-func (m Machine) ask(ctx context.Context, f Others, private, route netip.Addr) netip.Addr {
+// probeOthers returns private if another machine reaches that address, and route if other machines run but none of
+// them reaches private. The result is invalid if no other machine runs.
+func (m Machine) probeOthers(ctx context.Context, f Others, private, route netip.Addr) netip.Addr {
 	if slices.Contains(f.Reached, private) {
 		return private
 	}
@@ -94,6 +95,7 @@ func (m Machine) ask(ctx context.Context, f Others, private, route netip.Addr) n
 	}
 
 	if route.Is4() == private.Is4() {
+		// A peer can only respond to a probe from the private address if it has a route back to that address.
 		reachesPrivate := m.responds(ctx, private, onRoute, refused)
 		if reachesPrivate {
 			return private
@@ -102,8 +104,8 @@ func (m Machine) ask(ctx context.Context, f Others, private, route netip.Addr) n
 	}
 
 	// No packet goes from one IP version to the other, so only the address of a member on another machine can tell.
-	twin := slices.Contains(f.Members, netip.AddrPortFrom(private, f.Port))
-	if twin || slices.ContainsFunc(f.Members, func(p netip.AddrPort) bool { return !m.has(p.Addr()) }) {
+	privateIsTaken := slices.Contains(f.Members, netip.AddrPortFrom(private, f.Port))
+	if privateIsTaken || slices.ContainsFunc(f.Members, func(p netip.AddrPort) bool { return !m.has(p.Addr()) }) {
 		return route
 	}
 	return netip.Addr{}

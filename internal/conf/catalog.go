@@ -69,19 +69,20 @@ func (e *entry) isOnlyAFlag() bool {
 	return !slices.ContainsFunc(e.uses, func(u use) bool { return !u.program.NoFile })
 }
 
-// variants returns one option for each meaning. In a program that includes several services, a name can have a
-// meaning in each of them, unless the program describes the option in its own words.
+// variants returns one option for each distinct help text among o and its twins, the fields with the same name. In a
+// program that includes several services, each service can have its own text. If the program itself declares the
+// option with a text that no service has, that text replaces theirs.
 func (o *option) variants() []*option {
 	found := []*option{o}
-	ofAService := o.included
+	textIsFromService := o.included
 	for _, twin := range o.twins {
-		ofAService = ofAService || twin.usage == o.usage
+		textIsFromService = textIsFromService || twin.usage == o.usage
 		if !slices.ContainsFunc(found, func(known *option) bool { return known.usage == twin.usage }) {
 			found = append(found, twin)
 		}
 	}
 
-	if !ofAService {
+	if !textIsFromService {
 		return found[:1]
 	}
 	return found

@@ -31,7 +31,7 @@ type option struct {
 	column bool          // belongs to an element of a table
 	given  bool          // set by a flag; later values are then appended to a list
 
-	blankFlag bool // its flags have no value but white space or comments
+	blankFlag bool // each use of its flag had only white space or comments; omission.go reads it
 
 	explicit reflect.Value // the field that the tag explicit names, if any
 	included bool          // comes from the configuration of another program
@@ -65,9 +65,9 @@ func named(opts []*option, name string) *option {
 	return nil
 }
 
-// walk lists the fields of a struct. The names and keys of parent are their prefixes.
-// below separates the key of a struct field from the keys of its fields.
-func walk(v reflect.Value, parent option, below string) []*option {
+// walk lists the options in a struct. parent is no real option: its name and key are the prefixes for these options,
+// and they inherit its reload and column. separator joins the key of a nested struct and the keys of its fields.
+func walk(v reflect.Value, parent option, separator string) []*option {
 	var all []*option
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
@@ -77,9 +77,9 @@ func walk(v reflect.Value, parent option, below string) []*option {
 
 		switch {
 		case f.Anonymous && f.Type.Kind() == reflect.Struct:
-			all = append(all, walk(v.Field(i), parent.prefix(name, "_"), below)...)
+			all = append(all, walk(v.Field(i), parent.prefix(name, "_"), separator)...)
 		case f.Tag.Get("except") != "":
-			for _, o := range walk(v.Field(i), parent, below) {
+			for _, o := range walk(v.Field(i), parent, separator) {
 				if !matches(f.Tag.Get("except"), o.name) {
 					o.included = true
 					all = append(all, o)
@@ -87,7 +87,7 @@ func walk(v reflect.Value, parent option, below string) []*option {
 			}
 		case name == "":
 		case f.Type.Kind() == reflect.Struct && unmarshaler(v.Field(i)) == nil:
-			all = append(all, walk(v.Field(i), parent.prefix(name, below), below)...)
+			all = append(all, walk(v.Field(i), parent.prefix(name, separator), separator)...)
 		default:
 			all = append(all, &option{
 				name: parent.name + name, key: parent.key + snake(name), usage: f.Tag.Get("usage"),
@@ -99,12 +99,12 @@ func walk(v reflect.Value, parent option, below string) []*option {
 	return all
 }
 
-// prefix returns the prefixes for the fields of a struct.
-func (o *option) prefix(name, below string) option {
+// prefix returns the parent with which [walk] lists the fields of a nested struct with this name.
+func (o *option) prefix(name, separator string) option {
 	if name == "" {
 		return *o
 	}
-	return option{name: o.name + name + "-", key: o.key + snake(name) + below, reload: o.reload, column: o.column}
+	return option{name: o.name + name + "-", key: o.key + snake(name) + separator, reload: o.reload, column: o.column}
 }
 
 func snake(name string) string { return strings.ReplaceAll(name, "-", "_") }

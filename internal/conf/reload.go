@@ -30,6 +30,7 @@ func pin(next, running []*option, prefix string) (differed []string) {
 			if o.exact() != was.exact() {
 				differed = append(differed, prefix+o.key)
 			}
+			// Each field with this name gets the running value of the same field, because their defaults can differ.
 			for j, twin := range append([]*option{o}, o.twins...) {
 				twin.restore(append([]*option{was}, was.twins...)[j])
 			}
@@ -45,14 +46,15 @@ func (o *option) restore(was *option) {
 	}
 }
 
-// pinRows keeps the elements of a table, and in each one the keys that need a restart.
+// pinRows gives a table the elements of the running table was, which it matches by their first column. An element
+// that both tables have takes the new values of its reloadable keys. Adding, removing or moving one needs a restart.
 func (o *option) pinRows(was *option) (differed []string) {
 	given, before := o.rowNames(), was.rowNames()
 	if !slices.Equal(given, before) {
 		differed = append(differed, o.key)
 	}
 
-	rows := reflect.AppendSlice(reflect.Zero(o.field.Type()), was.field)
+	rows := reflect.AppendSlice(reflect.Zero(o.field.Type()), was.field) // a copy of the running table
 	for i, name := range before {
 		j := slices.Index(given, name)
 		if j < 0 {
@@ -149,7 +151,7 @@ func (o *option) tableRules(rules map[string]string, content func(path string) s
 	defaults := columns(blank(o.field.Type()))
 	for i, name := range o.rowNames() {
 		row, key := o.field.Index(i), rowKey(o.key, name)
-		rules[key] = digest("")
+		rules[key] = digest("") // this entry only shows that the element exists
 		all = append(all, key)
 
 		e, inherits := inheritingOf(row)

@@ -31,7 +31,8 @@ type step struct {
 // planStep returns a step, or the reason why the deployment does not allow it now.
 type planStep func(deployment, *arguments) (step, error)
 
-// rolloutAction plans a step for its preview, and again when it runs. It fails if the user has seen another step.
+// rolloutAction plans a step for its preview, and again when it runs. The page returns the Basis of the preview, a text
+// that identifies the state of the deployment. If the Basis has changed since, the action fails.
 func rolloutAction(command func(*arguments) []string, plan planStep) action {
 	current := func(ctx context.Context, f Fleet, a *arguments) (step, error) {
 		d, err := f.deployment(ctx)
@@ -85,12 +86,12 @@ func (d deployment) withObstacle(s step) step {
 	return s
 }
 
-// groups identifies the deployment, and its direction.
+// groups is the Basis of a step that depends only on the groups and the direction of the rollout.
 func (d deployment) groups() string {
 	return fmt.Sprint(d.GetFrom(), " ", d.GetTo(), " ", d.overrides.GetRollout().GetAbort())
 }
 
-// basis also changes with the stage of the deployment.
+// basis is the Basis of a step that also depends on the stage of the rollout.
 func (d deployment) basis() string {
 	return fmt.Sprint(d.groups(), " ", d.GetStage(), " ", d.GetCanary())
 }

@@ -36,7 +36,7 @@ func (s *socket) handle(ctx context.Context, m phx.Message) {
 	topics := s.dashboard.topics
 	topic, _ := m.Topic.Text()
 	event, _ := m.Event.Text()
-	joined := topics.joinRef(topic, s)
+	joinRef := topics.joinRef(topic, s) // empty unless the page has joined the topic
 
 	switch {
 	case topic == "phoenix" && event == "heartbeat":
@@ -44,9 +44,9 @@ func (s *socket) handle(ctx context.Context, m phx.Message) {
 	case s.dashboard.sessions.get(s.user.id) == nil:
 		s.send(s.reply(m, nil, errEnded))
 	case event == channel.EventJoin:
-		if joined != "" {
+		if joinRef != "" { // a second join replaces the channel, whose phx_close follows the reply
 			topics.leave(topic, s)
-			defer s.send(s.version.Close(joined, m.Topic, ""))
+			defer s.send(s.version.Close(joinRef, m.Topic, ""))
 		}
 		response, err := s.join(ctx, topic)
 		if err != nil {
@@ -54,17 +54,17 @@ func (s *socket) handle(ctx context.Context, m phx.Message) {
 		} else {
 			topics.confirm(topic, s, m.JoinRef, s.reply(m, response, nil))
 		}
-	case joined != "" && m.JoinRef != joined && m.JoinRef != phx.Null: // it belongs to an earlier join
+	case joinRef != "" && m.JoinRef != joinRef && m.JoinRef != phx.Null: // a message of an earlier join is dropped
 	case event == channel.EventLeave:
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
-		if joined != "" {
+		if joinRef != "" {
 			topics.leave(topic, s)
-			s.send(s.version.Close(joined, m.Topic, ""))
+			s.send(s.version.Close(joinRef, m.Topic, ""))
 		}
-	case joined == "":
+	case joinRef == "":
 		s.send(s.reply(m, nil, errUnmatched))
 	default:
-		m.JoinRef = joined
+		m.JoinRef = joinRef
 		response, err := s.push(ctx, topic, event, m.Payload)
 		s.send(s.reply(m, response, err))
 	}

@@ -22,14 +22,14 @@ const maxLogin = 4 << 10
 type login struct {
 	// Static after construction.
 	http.Handler
-	options  settings.Dashboard
-	deps     Deps
-	sessions *sessions
-	open     string // secret of the session of all users if there was no login at the start
-	provider *provider
+	options   settings.Dashboard
+	deps      Deps
+	sessions  *sessions
+	anonymous string // secret of the session that all users share; empty if a login was needed at the start
+	provider  *provider
 
 	mu     sync.Mutex // guards ticket
-	ticket string     // empty after its use
+	ticket string     // for one login by URL, see [TicketPath]; empty after its use
 }
 
 // newLogin returns the handler for all requests except sockets.
@@ -39,7 +39,7 @@ func newLogin(o settings.Dashboard, deps Deps, s *sessions) *login {
 		l.provider = newProvider(o, deps.Log)
 	}
 	if l.methods() == "" && deps.Ticket == "" {
-		l.open = s.start(session{scopes: deps.Scopes, anonymous: true}, 0)
+		l.anonymous = s.start(session{scopes: deps.Scopes, anonymous: true}, 0)
 	}
 
 	mux := http.NewServeMux()
@@ -74,7 +74,7 @@ func (l *login) methods() string {
 	if l.provider != nil {
 		methods = append(methods, "oidc")
 	}
-	staysOpen := methods == nil && l.open != "" && l.sessions.byToken(derive(l.open)) != nil
+	staysOpen := methods == nil && l.anonymous != "" && l.sessions.byToken(derive(l.anonymous)) != nil
 	if staysOpen {
 		return "none"
 	}
@@ -92,14 +92,16 @@ type sessionInfo struct {
 	Demo   bool     `json:"demo,omitempty"`
 }
 
+// serveSession serves session.json, from which a page learns the token for its socket, or how to log in.
 func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 	s, token := l.sessions.ofCookie(r)
-	if s == nil && l.open != "" {
-		token = derive(l.open)
+	if s == nil && l.anonymous != "" {
+		token = derive(l.anonymous)
 		s = l.sessions.byToken(token)
 	}
 
-	// Only skein dashboard --no-login has an exposed port without a login.
+	// On a local port, the anonymous session is for users of this machine, so a request through a proxy is rejected.
+	// An exposed port has such a session only with skein dashboard --no-login, which is meant to admit everybody.
 	localOnly := s != nil && s.anonymous && !hostcheck.Exposed(l.deps.Listener)
 	if err := hostcheck.Unproxied(r.Header); err != nil && localOnly {
 		reason := err.Error() + "; set api-keys or dashboard-oidc-issuer for a login, or open the dashboard without the proxy"

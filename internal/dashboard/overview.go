@@ -36,13 +36,13 @@ type stale struct {
 
 // overview is the latest overview of the fleet.
 type overview struct {
-	mu       sync.Mutex // guards the fields below
-	current  fields
-	received time.Time     // of current
-	stale    *stale        // nil if current is up to date; immutable, because replies are encoded without mu
-	checked  time.Time     // the last success or failure
-	changed  chan struct{} // closed with the next one; nil if nothing waits
-	complete int           // number of further events that contain all fields
+	mu         sync.Mutex // guards the fields below
+	current    fields
+	received   time.Time     // of current
+	stale      *stale        // nil if current is up to date; immutable, because replies are encoded without mu
+	checked    time.Time     // time of the last update or failure
+	changed    chan struct{} // closed at the next update or failure; nil if nothing waits
+	fullEvents int           // number of further events that contain all fields
 }
 
 // update stores an overview. It returns the changed fields, and the names of missing ones.
@@ -52,7 +52,7 @@ func (o *overview) update(next fields) (changed fields, removed []string) {
 
 	changed = fields{}
 	for name, value := range next {
-		if o.complete > 0 || !bytes.Equal(value, o.current[name]) || name == "time" {
+		if o.fullEvents > 0 || !bytes.Equal(value, o.current[name]) || name == "time" {
 			changed[name] = value
 		}
 	}
@@ -64,7 +64,7 @@ func (o *overview) update(next fields) (changed fields, removed []string) {
 	}
 	slices.Sort(removed)
 
-	o.complete = max(o.complete-1, 0)
+	o.fullEvents = max(o.fullEvents-1, 0)
 	o.current = next
 	o.received = time.Now()
 	o.stale = nil
@@ -97,12 +97,12 @@ func (o *overview) notify() {
 	}
 }
 
-// wait returns the overview for a new page, or the reason why there is none. A page receives
-// events only some time after its reply. Therefore, the next events contain all fields.
+// wait returns the overview for a new page, or the reason why there is none. The page misses the events between this
+// call and the reply to its join. Therefore the next two events contain all fields, and not only the changed ones.
 func (o *overview) wait(ctx context.Context) (fields, *stale) {
 	for {
 		o.mu.Lock()
-		o.complete = 2
+		o.fullEvents = 2
 		if time.Since(o.checked) < staleAfter {
 			current, old := o.current, o.stale
 			o.mu.Unlock()

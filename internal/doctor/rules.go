@@ -64,14 +64,14 @@ type Comparison struct {
 func Compare(rules []Rules) []Comparison {
 	variants := variantsOf(rules)
 	for _, key := range keysOf(variants) {
-		circles := map[string][]*variant{}
+		peerGroups := map[string][]*variant{}
 		for _, v := range variants {
-			if name, ok := key.circle(v.Rules); ok {
-				circles[name] = append(circles[name], v)
+			if name, ok := key.peerGroup(v.Rules); ok {
+				peerGroups[name] = append(peerGroups[name], v)
 			}
 		}
-		for _, circle := range circles {
-			vote(key, circle)
+		for _, peers := range peerGroups {
+			vote(key, peers)
 		}
 	}
 
@@ -88,7 +88,9 @@ func Compare(rules []Rules) []Comparison {
 type variant struct {
 	Rules // Loaded is the latest of the processes
 
-	ids     []string
+	ids []string
+
+	// [vote] fills these in, and they become the fields of a [Comparison].
 	keys    []string
 	others  map[string]bool
 	changes map[string]string
@@ -117,10 +119,10 @@ func variantsOf(rules []Rules) []*variant {
 	return all
 }
 
-// vote adds the key to the variants that do not have the most common value.
-func vote(key ruleKey, circle []*variant) {
+// vote compares variants that should agree on the key, and records it in those that lack the most common value.
+func vote(key ruleKey, peers []*variant) {
 	votes := map[string]int{}
-	for _, v := range circle {
+	for _, v := range peers {
 		votes[key.value(v.Rules)] += len(v.ids)
 	}
 	if len(votes) < 2 {
@@ -130,10 +132,10 @@ func vote(key ruleKey, circle []*variant) {
 	byVotesThenAge := func(a, b *variant) int {
 		return cmp.Or(cmp.Compare(votes[key.value(a.Rules)], votes[key.value(b.Rules)]), a.Loaded.Compare(b.Loaded))
 	}
-	majority := slices.MaxFunc(circle, byVotesThenAge).Rules
+	majority := slices.MaxFunc(peers, byVotesThenAge).Rules
 	common := key.value(majority)
 
-	for _, v := range circle {
+	for _, v := range peers {
 		if key.value(v.Rules) == common || slices.Contains(v.keys, key.element) { // a missing element explains its keys
 			continue
 		}
@@ -142,7 +144,7 @@ func vote(key ruleKey, circle []*variant) {
 		if change := Contrast(key.text, []Rules{v.Rules}, []Rules{majority}); change != "" {
 			v.changes[key.text] = change
 		}
-		for _, other := range circle {
+		for _, other := range peers {
 			if key.value(other.Rules) == common {
 				for _, id := range other.ids {
 					v.others[id] = true
@@ -190,9 +192,9 @@ func (k ruleKey) value(r Rules) string {
 	return r.Digests[k.text]
 }
 
-// circle returns a name that is equal for all processes that should have the same value. It
-// returns false if the process may have any value.
-func (k ruleKey) circle(r Rules) (string, bool) {
+// peerGroup returns a name that is equal for all processes that should have the same value for the key. The empty name
+// stands for all services. It returns false if the process may have any value.
+func (k ruleKey) peerGroup(r Rules) (string, bool) {
 	hasElement := r.Digests[k.element] != ""
 	perProcess := slices.Contains([]string{"log_level", "watch_config", "group", "capacity", "max_connections"}, k.option)
 	usedByBoth := k.field == "handler" || strings.HasPrefix(k.field, "history.")

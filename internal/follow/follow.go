@@ -25,7 +25,7 @@ type Entry[M any] struct {
 	Bytes        int // of the message
 
 	beforeRead bool // the entry arrived before the latest read began, so that read can disprove it
-	live       bool // the entry is no result of the latest read
+	live       bool // the entry was waiting, and did not come from the latest read
 }
 
 // Sink receives the results of a follower. It must not call the follower.
@@ -141,7 +141,9 @@ func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
 	slices.SortStableFunc(entries, func(a, b Entry[M]) int { return cmp.Compare(a.At.Offset, b.At.Offset) })
 	f.reading, f.waiting, f.bytes = false, nil, 0
 
-	proven := f.last // entries that waited can replace messages that the log has removed
+	// Deliver all that continues without a gap. The read then only has to cover what follows proven, the last delivered
+	// position up to head. So entries that waited can replace messages that the log has removed.
+	proven := f.last
 	for _, e := range entries {
 		delivered := f.deliverNext(e)
 		if delivered && e.At.Offset <= head.Offset {
@@ -168,8 +170,9 @@ func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
 	}
 }
 
-// restart continues with the earliest entry of the log that has the position head. It returns what it has
-// reported to the sink.
+// restart continues with the earliest known entry of the log that has the position head, and calls [Sink.Lost] with its
+// result. missed is true if there is any sign of a skipped message: an interruption before the read, a gap within the
+// same log, an undelivered entry of the old log, or a new log whose earliest entry follows unseen ones.
 func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) (missed bool) {
 	missed = f.repairing || head.Epoch == f.last.Epoch
 	start := head
@@ -195,15 +198,15 @@ func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) (missed
 // causes no further read, because that read would have the same result.
 func (f *Follower[M]) resolve(e Entry[M], head channel.Position) {
 	foreign := e.At.Epoch != head.Epoch
-	unreachable := f.last.Offset >= head.Offset && e.start().Offset > f.last.Offset
-	fitsLog := !foreign && !unreachable
+	beyondHead := f.last.Offset >= head.Offset && e.start().Offset > f.last.Offset
+	fitsLog := !foreign && !beyondHead
 	switch {
 	case !e.beforeRead || fitsLog:
 		f.Add(e)
-	case e.Announcement:
+	case e.Announcement: // a disproved position is dropped
 	case foreign:
 		f.sink.Stray(e.Message)
-	default:
+	default: // the log ends before the messages that should precede e, so they are lost
 		f.last = e.start()
 		f.sink.Lost(true)
 		f.Add(e)

@@ -26,8 +26,8 @@ type wire interface {
 	RecvCompress() string
 }
 
-// receive reads and decodes the only request of a call. A program that imports Skein can select a later
-// grpc-go without a [wire], and then uses uncounted.
+// receive reads and decodes the only request of a call, and claims its memory from the budget; see intake.go. A program
+// that imports Skein can select a later grpc-go without a [wire]. receive then reads with uncounted, without a claim.
 func (c *Claim) receive(ctx context.Context, codec encoding.CodecV2, req any, uncounted func(any) error) error {
 	w, ok := grpc.ServerTransportStreamFromContext(ctx).(wire)
 	if !ok {
@@ -62,7 +62,7 @@ func (c *Claim) decode(ctx context.Context, codec encoding.CodecV2, data mem.Buf
 }
 
 func (c *Claim) readMessage(ctx context.Context, w wire) (mem.BufferSlice, error) {
-	header := make([]byte, 5)
+	header := make([]byte, 5) // the flag for compression, and the size in four bytes
 	if err := w.ReadMessageHeader(header); err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (c *Claim) readMessage(ctx context.Context, w wire) (mem.BufferSlice, error
 		return nil, tooLarge(ctx, "grpc: received message larger than max (%d vs. %d)", size, limits.Request)
 	}
 
-	var buffered int64
+	var buffered int64 // what gRPC holds of the request while Grow waits
 	if c.Of != nil {
 		buffered = min(size, c.Of.window)
 	}
@@ -99,7 +99,7 @@ func tooLarge(ctx context.Context, format string, args ...any) error {
 
 // discard reads and drops a request before its rejection, which takes no memory. gRPC resets a stream that ends
 // during its request, and HAProxy and Envoy can then pass on the reset instead of the status. discard leaves half of
-// the call's time for the status, and a stranger has little time.
+// the call's time for the status. The calls of unauthenticated callers have a short deadline, which bounds this work.
 func discard(ctx context.Context) {
 	w, ok := grpc.ServerTransportStreamFromContext(ctx).(wire)
 	if !ok {
@@ -129,7 +129,7 @@ func discard(ctx context.Context) {
 	}
 }
 
-// await is [readLast], but gives up a slow sender while others wait for its room.
+// await is [readLast], but fails for a slow sender while other requests wait for the memory that c has claimed.
 func (c *Claim) await(w wire, size int) (mem.BufferSlice, error) {
 	if c.room == nil {
 		return readLast(w, size)

@@ -102,6 +102,8 @@ func problemOf(address string) string {
 		return endpointProblem(endpoint)
 	}
 
+	// Without slashes, package url reads chat:50051 as the scheme "chat" with the opaque part "50051". So an unknown
+	// scheme is really a host, unless what follows its colon cannot be a port.
 	endpoint := strings.TrimPrefix(u.Path+u.Opaque, "/")
 	isHTTP := u.Scheme == "http" || u.Scheme == "https"
 	isGRPC := u.Scheme == "grpc" || u.Scheme == "grpcs"
@@ -134,7 +136,7 @@ func problemOf(address string) string {
 	}
 }
 
-// onlyPort is usually the result of an empty variable in a template. gRPC takes localhost for the host.
+// onlyPort is a problem that an empty variable in a template usually causes. gRPC takes localhost for the host.
 const onlyPort = "has no host before its port"
 
 // schemeProblem checks an address with grpc:// or grpcs://.
@@ -156,11 +158,11 @@ func schemeProblem(u *url.URL) string {
 
 // resolverProblem checks an address with dns: or passthrough:.
 func resolverProblem(u *url.URL, endpoint string) string {
-	_, notNumber := strconv.Atoi(u.Opaque)
+	_, err := strconv.Atoi(u.Opaque)
 	switch {
 	case endpoint == "":
 		return "names no handler; its host follows three slashes, as in " + u.Scheme + ":///chat:50051"
-	case notNumber == nil:
+	case err == nil: // as in dns:50051
 		return "has a host that gRPC reads as the scheme " + u.Scheme
 	}
 	return endpointProblem(endpoint)

@@ -30,6 +30,8 @@ const maxLayers = 3
 // Find returns the key material in a file, which is empty if the file has none. A damaged key is an
 // error, with which Find returns the keys that it could read.
 func Find(data []byte) (Material, error) {
+	// Each round looks for keys as DER, as one JSON value, and within text. If it finds none, it removes one layer of
+	// hexadecimal or base64 encoding for the next round.
 	layer := data
 	for range maxLayers {
 		if block := fromDER(layer); block != nil {

@@ -8,9 +8,11 @@ import (
 	"strings"
 )
 
-// Allowances are what a process allows and others do not. Each sentence has the topics or mounts to which it applies.
+// Allowances describe what a process allows and others do not. Each key is a sentence, and its value lists the topics
+// or mounts that [Allowances.String] puts in place of the sentence's %s. [Rules] is in openness_values.go.
 type Allowances map[string][]string
 
+// add records a sentence with its places, but only if applies is true.
 func (a Allowances) add(applies bool, sentence string, places ...string) {
 	if applies {
 		a[sentence] = slices.Compact(slices.Sorted(slices.Values(append(a[sentence], places...))))
@@ -36,6 +38,8 @@ func (a Allowances) String() string {
 func (a Allowances) AddEdge(edge, other Rules) {
 	a.addTopics(edge, other, true)
 	for path, connect := range edge.connect {
+		// A mount allows nothing more if the other edge has the same rule there, admits everybody there, reports no
+		// mounts, or lacks this mount but admits everybody at another one.
 		theirs, shared := other.connect[path]
 		openElsewhere := !shared && other.admitsGuests()
 		if connect == theirs || theirs == "open" || len(other.connect) == 0 || openElsewhere {
@@ -106,9 +110,9 @@ func (r Rules) admitsGuests() bool {
 // wildcard matches the parts of a pattern that stand for any text.
 var wildcard = regexp.MustCompile(`\{[^{}]*\}|\*`)
 
-// addTopics compares the rules for one topic of each namespace of both lists. complete says that the other process
-// rejects the topics that it does not list.
-func (a Allowances) addTopics(edge, other Rules, complete bool) {
+// addTopics compares the rules of both processes for a sample topic of each namespace. rejectsUnlisted says that the
+// other process rejects the topics that it does not list, as an edge does.
+func (a Allowances) addTopics(edge, other Rules, rejectsUnlisted bool) {
 	if edge.namespaces == nil || other.namespaces == nil {
 		return
 	}
@@ -132,10 +136,10 @@ func (a Allowances) addTopics(edge, other Rules, complete bool) {
 		case theirs != nil:
 			a.addJoins(own, theirs, who, name)
 			a.addPushes(own, theirs, name)
-		case complete && isOpen(own):
+		case rejectsUnlisted && isOpen(own):
 			a.add(true, who+" can join and read %s", name)
 		default:
-			a.add(complete, "clients can join %s, which other edges reject", name)
+			a.add(rejectsUnlisted, "clients can join %s, which other edges reject", name)
 		}
 	}
 }

@@ -49,7 +49,7 @@ type OutputStatus struct {
 	Writing time.Time // when the current write began; zero if there is none
 }
 
-// NewOutput returns a pipe to a writer.
+// NewOutput returns an Output for a writer.
 func NewOutput(to io.Writer) *Output { return &Output{to: to} }
 
 // Destination returns where a service with these arguments writes: to standard output if they
@@ -63,7 +63,7 @@ func Destination(args []string) *os.File {
 	return os.Stderr
 }
 
-// OpenOutput returns a pipe to stdout or stderr. From now on, the process survives if their reader ends.
+// OpenOutput returns an Output for stdout or stderr. From now on, the process survives if their reader ends.
 func OpenOutput(to io.Writer) *Output {
 	// Child processes would inherit the effect of signal.Ignore.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
@@ -71,7 +71,7 @@ func OpenOutput(to io.Writer) *Output {
 }
 
 // OnRecovery sets a function that is called when the reader has caught up after lines were
-// dropped. It may write to the pipe.
+// dropped. It may write to p.
 func (p *Output) OnRecovery(recovered func(dropped uint64)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

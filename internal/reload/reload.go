@@ -82,8 +82,8 @@ type Reloader[C any] struct {
 	file       conf.File           // that running comes from
 	tried      string              // text of the file at the latest reload, or at the start
 	secrets    map[string]string   // contents of the files of secrets at the latest reload, by path
-	earlier    [][sha256.Size]byte // of the texts that the process has run with, the latest last
-	unreported []string            // These keys of secrets have changed by themselves since the latest requested reload.
+	earlier    [][sha256.Size]byte // hashes of the files that the process has run with, the latest last
+	unreported []string            // keys whose secret files were applied since the latest requested reload
 }
 
 // Own contains the options that a reloader applies itself.
@@ -189,7 +189,7 @@ func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResu
 		r.earlier = append(r.earlier[max(0, len(r.earlier)-maxEarlier):], sha256.Sum256([]byte(r.file.Text)))
 		r.file = file
 		s.restart = restart
-		s.secrets = ""
+		s.secretsProblem = ""
 		s.connect = connectIn(file)
 		s.sources = sourcesOf(r.own(next))
 	}
@@ -208,7 +208,7 @@ func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResu
 func (r *Reloader[C]) reloadSecrets(ctx context.Context) {
 	s := *r.state.Load()
 	changed, err := r.apply(ctx, r.running, &s)
-	s.secrets = text(err)
+	s.secretsProblem = text(err)
 	r.unreported = union(r.unreported, changed)
 	r.finish(ctx, &s, "a changed file of secrets", changed, err)
 }
@@ -225,6 +225,8 @@ func (r *Reloader[C]) next() (cfg C, file conf.File, restart []string, err error
 		return cfg, file, nil, err
 	}
 
+	// complete rejects a file that looks half written. A rollback to a file that has run before skips that check,
+	// unless the file has no options.
 	ranBefore := slices.Contains(r.earlier, sha256.Sum256([]byte(file.Text)))
 	if !ranBefore || len(file.Keys()) == 0 {
 		if err := complete(version{r.file, r.pointer(&r.running)}, version{file, r.pointer(&cfg)}); err != nil {

@@ -16,18 +16,18 @@ import (
 
 // state is what operators see of the configuration. It is replaced as a whole.
 type state struct {
-	file     string
-	connect  string // in the file
-	sources  *adminv1.Sources
-	watched  bool
-	loaded   time.Time
-	rules    []map[string]string // for each target
-	fixed    []map[string]string // likewise
-	values   []map[string]string // likewise
-	restart  []string            // changed options that need a restart
-	problem  string              // why the latest reload failed
-	secrets  string              // why a changed file of secrets was rejected
-	outdated bool                // the file has changes that nobody has requested to reload
+	file           string
+	connect        string // in the file
+	sources        *adminv1.Sources
+	watched        bool
+	loaded         time.Time
+	rules          []map[string]string // for each target
+	fixed          []map[string]string // likewise
+	values         []map[string]string // likewise
+	restart        []string            // changed options that need a restart
+	problem        string              // why the latest reload failed
+	secretsProblem string              // why a changed file of secrets was rejected
+	outdated       bool                // the file has changes that nobody has requested to reload
 }
 
 // The results of a reload.
@@ -65,7 +65,7 @@ func (r *Reloader[C]) observe() error {
 			metrics.Int(o, reloads, r.counts[i].Load(), "result", name)
 		}
 		s := r.state.Load()
-		metrics.Bool(o, valid, s.problem == "" && s.secrets == "")
+		metrics.Bool(o, valid, s.problem == "" && s.secretsProblem == "")
 		metrics.Int(o, restart, len(s.restart))
 	})
 }
@@ -82,7 +82,7 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 	s := v.state.Load()
 	c := &adminv1.Configuration{
 		File: strings.ToValidUTF8(s.file, "?"), Watched: s.watched, Loaded: timestamppb.New(s.loaded),
-		Problem: cmp.Or(s.problem, s.secrets), NeedsRestart: s.restart, Rules: s.rules[v.target],
+		Problem: cmp.Or(s.problem, s.secretsProblem), NeedsRestart: s.restart, Rules: s.rules[v.target],
 		ConnectInFile: s.connect, Sources: s.sources, Fixed: s.fixed[v.target], Values: s.values[v.target],
 	}
 

@@ -84,7 +84,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 func (s Security) Server(rules apikey.Rules) []grpc.ServerOption {
 	options := slices.Concat(s.Gate(rules), s.localOnly(), s.cluster.server())
 	if s.tls != nil {
-		// The first credentials require a client certificate. The second ones also accept a client without one.
+		// byKeys requires a client certificate while there are no API keys, and otherwise also accepts clients without.
 		creds := byKeys{s.tls.ServerCredentials(true, s.refusals), s.tls.ServerCredentials(false, s.refusals), s.keys}
 		options = append(options, grpccall.PortOnly(grpc.Creds(creds)))
 	}
@@ -104,7 +104,7 @@ func (s Security) Listen(listener net.Listener) net.Listener {
 // the process that forwards the requests of another protocol. If the process uses TLS,
 // these callers need an API key, because they have no certificate.
 func (s Security) Gate(rules apikey.Rules) []grpc.ServerOption {
-	if s.refusals == nil {
+	if s.refusals == nil { // the zero value
 		return nil
 	}
 	gate := s.keys.Gate(rules, s.tls != nil, s.fleet, s.refusals)
@@ -133,10 +133,11 @@ func (s Security) Keys() *apikey.Keys { return s.keys.Keys() }
 // Client returns the options for connections to other servers of the fleet, for [Dial].
 func (s Security) Client() []grpc.DialOption { return s.client(s.refusals) }
 
+// client counts rejected peers in refusals, which may be nil.
 func (s Security) client(refusals *steps.RefusalLog) []grpc.DialOption {
 	s.cluster.refusals = refusals
 	switch {
-	case s.refusals == nil:
+	case s.refusals == nil: // the zero value
 		return nil
 	case s.tls != nil:
 		return append(s.cluster.client(), grpc.WithTransportCredentials(s.tls.ClientCredentials(refusals)))

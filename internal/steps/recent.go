@@ -20,8 +20,8 @@ const (
 
 // Recent counts the refusals of the last ten minutes by reason. It logs at most one
 // refusal per second for each reason, so that no client can fill the disk. It also has the
-// [Counter] of each step. All methods
-// may be called concurrently; those of a nil Recent do nothing.
+// [Counter] of each step. All methods may be called concurrently. A nil Recent ignores [Recent.Add] and the other
+// reports of events, but not every method accepts nil: [Recent.Count] and those that return findings do not.
 type Recent struct {
 	// Static after construction.
 	log *slog.Logger

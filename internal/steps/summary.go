@@ -127,9 +127,10 @@ func (s *Summary) OnlyLoggedOut() bool {
 	return !s.hasWorked && len(s.Uncounted) == 0 && len(s.Causes) == 1 && s.Causes[0].Reason == LoggedOut
 }
 
-// Fails returns the main cause if the step has repeated failures and no success. Once a step has
-// worked, the usual refusals of single clients do not count: at night, the tab of a user who has
-// logged out may be the only one that connects. Faults of the server precede all refusals.
+// Fails returns the main cause if the step has repeated failures and no success. remedies.go assigns each cause a
+// [blame]. Fails first considers only the faults of the server, and then the refusals too. Once a step has worked, the
+// refusals that correct applications also cause do not count: at night, the tab of a user who has logged out may be the
+// only one that connects.
 func (s *Summary) Fails() (Cause, bool) {
 	blamed := func(c Cause) blame { return remedyFor(s.step, c.Reason).blame }
 	if cause, fails := s.failsWithout(func(c Cause) bool { return blamed(c) != server }); fails {
@@ -159,7 +160,7 @@ func (s *Summary) failsWithout(ignored func(Cause) bool) (Cause, bool) {
 func (s *Summary) Finding() *adminv1.Finding {
 	cause, fails := s.Fails()
 	if !fails {
-		return s.backend.hidden()
+		return s.backend.backendFinding()
 	}
 
 	fix := remedyFor(s.step, cause.Reason)
@@ -177,8 +178,9 @@ func (s *Summary) Finding() *adminv1.Finding {
 	})
 }
 
-// hidden is [Summary.Finding] for publishes that fail while the broadcasts of handlers work. s may be nil.
-func (s *Summary) hidden() *adminv1.Finding {
+// backendFinding is [Summary.Finding] for the publishes of backends alone, whose failures the working broadcasts of
+// handlers would hide in the sum. s may be nil.
+func (s *Summary) backendFinding() *adminv1.Finding {
 	if s == nil {
 		return nil
 	}

@@ -63,19 +63,20 @@ type Listener struct {
 	timeout  *failure.Timeout
 	topics   []*routerv1.TopicSubscription
 	cursors  map[string]*routerv1.TopicSubscription // the topics that have one
-	token    string                                 // of the last response
-	silence  time.Duration
+	token    string                                 // the resume token of the last response
+	silence  time.Duration                          // the current limit for the wait for a heartbeat
 
-	// The first confirmation waits for the positions of empty cursors. If the stream broke before they arrive, the next
-	// one would begin later, and skip messages that the application was promised.
+	// A router confirms each stream with the response Subscribed. An empty cursor means "from now on", and receives its
+	// position in a later response. The handler gets the first confirmation only after these positions: if the stream
+	// broke before they arrive, the next one would begin later, and skip messages that the application was promised.
 	empty     int    // cursors without a position
 	router    string // of the current stream
 	confirmed bool   // the handler has received a confirmation
 
 	active   bool      // a router has confirmed the current stream
 	moving   bool      // that router has announced that another one keeps the subscription
-	withheld error     // with which a stream has ended, while the subscription may still continue
-	ended    time.Time // when it did
+	withheld error     // the error of the last active stream, while the subscription may still continue
+	ended    time.Time // when that stream ended
 }
 
 // New returns a listener that advances the cursors in topics. patience is how long a subscription that has moved may
@@ -108,8 +109,8 @@ func (l *Listener) CanMiss() bool {
 }
 
 // Failed takes the error of each attempt, and returns the errors to report, the oldest first. It withholds them while
-// the subscription may continue without a loss. Without the announcement of a move, which a slow reader can miss, the
-// next attempt decides.
+// the subscription may continue without a loss. After the announcement of a move, that lasts for l.patience. Without
+// the announcement, which a slow reader can miss, it lasts only until the next attempt fails.
 func (l *Listener) Failed(err error) (interruptions []error) {
 	wasActive := l.active
 	l.active = false

@@ -55,7 +55,7 @@ func readEnvironment(cfg Config) *environment {
 		e.metrics = e.target(metrics, "")
 	case cfg.OTLPEndpoint == "":
 		return e
-	default:
+	default: // the option turns the traces on again, but not the metrics
 		e.overridden("OTEL_SDK_DISABLED", "otlp-endpoint")
 	}
 
@@ -178,18 +178,19 @@ func (e *environment) target(signal, option string) target {
 		supported = append(supported, "prometheus")
 	}
 	selected := e.list(exporters, supported...)
-	requested := slices.Contains(selected, "otlp")
+	otlpSelected := slices.Contains(selected, "otlp")
 
 	protocol := e.protocol(signal)
 	insecure := e.otlpChoice(signal, "INSECURE", "true", "false") == "true"
-	name, complete := otlpVariable(signal, "ENDPOINT")
+	name, pathIsFinal := otlpVariable(signal, "ENDPOINT") // only the general endpoint gets a path such as /v1/traces
 	endpoint := strings.TrimSpace(os.Getenv(name))
 
-	needsRequest := endpoint == "" || len(selected) > 0
+	// An endpoint alone turns the export on, unless the variable for exporters selects only other ones.
+	needsOTLPSelected := endpoint == "" || len(selected) > 0
 	switch {
 	case option != "":
-		endpoint, complete = option, strings.HasSuffix(option, "/v1/traces")
-	case !requested && needsRequest:
+		endpoint, pathIsFinal = option, strings.HasSuffix(option, "/v1/traces")
+	case !otlpSelected && needsOTLPSelected:
 		return target{}
 	case endpoint == "" && protocol == "grpc":
 		endpoint = "http://localhost:4317"
@@ -212,7 +213,7 @@ func (e *environment) target(signal, option string) target {
 		hasHTTPPath := u.Port() != "4317" && len(u.Path) > 1
 		http = u.Port() == "4318" || hasHTTPPath
 	}
-	if http && !complete {
+	if http && !pathIsFinal {
 		u = u.JoinPath("v1", strings.ToLower(signal))
 	}
 

@@ -157,7 +157,9 @@ func (s *Sampling) without(topics string, temporary bool) []TopicRatio {
 	now := time.Now()
 	if all := s.topics.Load(); all != nil {
 		for _, r := range *all {
-			if !r.over(now) && (r.Topics != topics || r.Until.IsZero() == temporary) {
+			isTemporary := !r.Until.IsZero()
+			omitted := r.Topics == topics && isTemporary == temporary
+			if !r.over(now) && !omitted {
 				left = append(left, r)
 			}
 		}
@@ -168,11 +170,11 @@ func (s *Sampling) without(topics string, temporary bool) []TopicRatio {
 func (r TopicRatio) over(now time.Time) bool { return !r.Until.IsZero() && !now.Before(r.Until) }
 
 // begins reports whether to begin a trace for a message that is not recorded so far.
-// followed is set if the message belongs to a trace that is not recorded. In this case,
+// inOtherTrace is set if the message belongs to a trace that is not recorded. In this case,
 // only a topic with its own ratio can begin another trace.
-func (s *Sampling) begins(topic string, followed bool) bool {
+func (s *Sampling) begins(topic string, inOtherTrace bool) bool {
 	ratio, own := s.of(topic)
-	if followed && !own {
+	if inOtherTrace && !own {
 		return false
 	}
 	return ratio > 0 && rand.Float64() < ratio //nolint:gosec // the selection need not be secret

@@ -47,8 +47,8 @@ func (f *Files) BackendCredentials(refusals *steps.RefusalLog) credentials.Trans
 func (f *Files) BackendConfig() *tls.Config {
 	m := f.current()
 	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: m.authorities.certPool()}
-	if f.own != nil {
-		m = f.own.current()
+	if f.fleet != nil {
+		m = f.fleet.current()
 	}
 	if m.pair != nil {
 		config.Certificates = []tls.Certificate{m.pair.certificate}

@@ -24,11 +24,14 @@ type Files struct {
 	settings TLS
 	log      *slog.Logger
 	role     role
-	own      *Files // provides the certificate instead of settings; nil for none
+
+	// fleet is nil except after [LoadBackend]. Then settings has only the authorities of the backends, and fleet has
+	// the certificate that this process presents to them.
+	fleet *Files
 
 	loaded atomic.Pointer[material]
 	serves atomic.Bool // a server uses the certificate
-	dialed names       // under which peers have reached this server
+	dialed names       // the host names and addresses under which peers have reached this server
 
 	// checking is held by the goroutine that checks the files. Handshakes use the loaded
 	// certificates meanwhile. It guards the fields below.
@@ -62,14 +65,14 @@ func Load(s TLS, log *slog.Logger) (*Files, error) { return load(s, inFleet, log
 // Without s.CA, the authorities of the system are trusted.
 func LoadClient(s TLS, log *slog.Logger) (*Files, error) { return load(s, toServer, log) }
 
-// LoadBackend reads the authorities for connections to backends, which can request the
-// certificate in fleet.
+// LoadBackend reads the authorities for connections to backends. If a backend requests a client certificate, it
+// receives the one that the settings of the fleet name.
 func LoadBackend(fleet TLS, authorities string, log *slog.Logger) (*Files, error) {
 	f, err := LoadClient(TLS{CA: authorities}, log)
 	if err != nil || fleet.Cert == "" {
 		return f, err
 	}
-	f.own, err = Load(fleet, slog.New(slog.DiscardHandler)) // the process reports on these files already
+	f.fleet, err = Load(fleet, slog.New(slog.DiscardHandler)) // the process reports on these files already
 	return f, err
 }
 
@@ -90,7 +93,7 @@ func load(s TLS, r role, log *slog.Logger) (*Files, error) {
 	return f, nil
 }
 
-// current returns the last valid certificates.
+// current returns the last valid certificates. It first reloads changed files, unless another goroutine is doing so.
 func (f *Files) current() *material {
 	if f.checking.TryLock() {
 		defer f.checking.Unlock()
@@ -105,8 +108,8 @@ func (f *Files) current() *material {
 // Reload reads the files at once if they have changed. [Files.Expiries] reports those that
 // were rejected.
 func (f *Files) Reload() {
-	if f.own != nil {
-		f.own.Reload()
+	if f.fleet != nil {
+		f.fleet.Reload()
 	}
 
 	f.checking.Lock()

@@ -16,7 +16,8 @@ import (
 // works, and it needs no knowledge of unusual setups, such as one authority for each direction.
 
 // renew reads the files, and returns the certificates to use from now on. It replaces the
-// pair and the authorities together if it can, and otherwise one of them.
+// pair and the authorities together if it can, and otherwise one of them. p and a are the candidates: each is reset to
+// the old pointer if it is unchanged or rejected, so a comparison of pointers shows what is new.
 func (f *Files) renew(old *material, now time.Time) *material {
 	p, pairErr := readPair(f.settings)
 	samePair := pairErr == nil && p != nil && p.equal(old.pair)
@@ -42,6 +43,8 @@ func (f *Files) renew(old *material, now time.Time) *material {
 	}
 	breaksChain := err != nil && f.checkChain(old.pair, old.authorities, now) == nil
 	if breaksChain {
+		// The new pair stays only if the old authorities trust it. The new authorities stay only if they trust the
+		// pair that remains.
 		if p != old.pair && f.checkChain(p, old.authorities, now) != nil {
 			p, pairErr = old.pair, err
 		}
@@ -71,7 +74,7 @@ func textOf(err error) string {
 // checkPair returns why next must not replace old.
 func (f *Files) checkPair(next, old *pair, now time.Time) error {
 	if next == nil || f.checkTime(old.chain[:1], now) != nil {
-		return nil //nolint:nilerr // nothing works that could be kept
+		return nil //nolint:nilerr // there is no certificate, or the old one is not valid now and so not worth keeping
 	}
 
 	for _, check := range []func(*pair) error{

@@ -46,7 +46,7 @@ type Verifier struct {
 	keys   atomic.Pointer[keySet]
 	counts counts
 
-	watcher filewatch.Watcher // It must forget whenever somebody else reads the key files.
+	watcher filewatch.Watcher // Code that reads the key files without it must call its Forget.
 
 	// Owned by Run.
 	fetched time.Time // end of the last fetch
@@ -145,11 +145,11 @@ func (v *Verifier) finish(result decision, done func(*grant.Grant, error)) {
 	done(result.grant, result.err())
 }
 
-// parking is the result for a token that was not checked completely.
+// parking says what happens to a token after a check.
 type parking int
 
 const (
-	final       parking = iota // it is rejected, because its key does not exist
+	final       parking = iota // the result of its check stands
 	waits                      // it is checked later
 	again                      // it must be checked again, because other keys were read meanwhile
 	undecidable                // it cannot be checked now
@@ -167,10 +167,10 @@ func (v *Verifier) park(p parked, checked *keySet) (parking, error) {
 		return again, nil
 	case v.phase == stopped:
 		return undecidable, errStopped
-	case v.phase == beginning || v.fetching:
-	case v.config().JWKS == "", recent && !v.failed:
+	case v.phase == beginning || v.fetching: // keys are on their way, so the token waits for them
+	case v.config().JWKS == "", recent && !v.failed: // there is no JWKS, or a fresh one lacks the key
 		return final, nil
-	case recent:
+	case recent: // the fetch has failed, and it is too early for another one
 		return undecidable, errFetch
 	}
 

@@ -12,7 +12,7 @@ import (
 // Class is the priority of a call.
 type Class int
 
-// Classes, the most urgent first: clients that are in come before those that want to enter.
+// Classes, the most urgent first: clients that have joined come before those that want to join or connect.
 const (
 	Push Class = iota
 	Join
@@ -59,7 +59,7 @@ func (e *Entry[T]) Moved(index int) { e.index = index }
 type Queue[T any] struct {
 	classes  [Classes]group
 	arrivals [Classes]list.List // of entries, the oldest first
-	credit   [Classes]int       // turns until a class may go first again
+	cooldown [Classes]int       // turns until a class may go first again
 	expiry   ranking[*Entry[T]]
 }
 
@@ -115,12 +115,13 @@ func (q *Queue[T]) Remove(e *Entry[T]) {
 	e.user, e.inUser, e.inClass = nil, nil, nil
 }
 
-// Next removes the entry whose turn it is. It returns nil if q is empty.
+// Next removes the entry whose turn it is. It returns nil if q is empty. The most urgent class with entries is served,
+// unless the cooldown of a less urgent one has ended. Of several such classes, the least urgent one is served.
 func (q *Queue[T]) Next() *Entry[T] {
 	next := Classes
 	for c := range Classes {
-		q.credit[c] = max(q.credit[c]-1, 0)
-		goesFirst := next == Classes || q.credit[c] == 0
+		q.cooldown[c] = max(q.cooldown[c]-1, 0)
+		goesFirst := next == Classes || q.cooldown[c] == 0
 		if q.classes[c].entries > 0 && goesFirst {
 			next = c
 		}
@@ -129,7 +130,7 @@ func (q *Queue[T]) Next() *Entry[T] {
 		return nil
 	}
 
-	q.credit[next] = next.interval()
+	q.cooldown[next] = next.interval()
 	tenant := q.classes[next].turn()
 	user := tenant.turn()
 	e := valueOf[*Entry[T]](user.order.Front())

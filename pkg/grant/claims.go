@@ -41,6 +41,7 @@ func check(name string, value json.RawMessage) (known bool, err error) {
 	return true, nil
 }
 
+// invalid returns the error for a claim. The value of a claim that is given twice is nil, which json.Compact rejects.
 func invalid(name, want string, value json.RawMessage) error {
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, value); err != nil {
@@ -84,6 +85,8 @@ func (g *Grant) Text(name string) string {
 	return text
 }
 
+// find returns the member with the whole name. If there is none, it splits the name at each dot, the last one first,
+// and looks for the rest within the member before that dot.
 func find(object []byte, name string) (value json.RawMessage, given bool) {
 	all, err := members(object)
 	if err != nil {

@@ -104,13 +104,13 @@ func (v Version) decodeText(data []byte) (Message, error) {
 const pushKind = 0
 
 func decodeBinary(data []byte) (Message, error) {
-	const lengths = 5 // the size of the header: one byte for the kind, and four lengths
-	if len(data) < lengths || data[0] != pushKind {
+	const headerSize = 5 // one byte for the kind, and four lengths
+	if len(data) < headerSize || data[0] != pushKind {
 		return Message{}, fmt.Errorf("%w: not a binary push", ErrMalformed)
 	}
 
 	var head [4]token
-	rest, err := cutTokens(head[:], data[1:lengths], data[lengths:])
+	rest, err := cutTokens(head[:], data[1:headerSize], data[headerSize:])
 	if err != nil {
 		return Message{}, err
 	}

@@ -50,16 +50,16 @@ func readPersist(metadata []byte) Persist {
 	}
 }
 
-// decodeUserPush decodes 3, five lengths of one byte (join_ref, ref, topic, event,
-// metadata), the encoding, these five strings, and the payload.
+// decodeUserPush decodes the binary broadcast of a client. Its header has seven bytes: [userPushKind], the lengths of
+// five fields (join_ref, ref, topic, event, metadata), and the encoding. These fields and the payload follow.
 func decodeUserPush(data []byte) (Message, error) {
-	const lengths, strings = 7, 5
-	if len(data) < lengths {
+	const headerSize, fieldCount = 7, 5
+	if len(data) < headerSize {
 		return Message{}, fmt.Errorf("%w: truncated broadcast", ErrMalformed)
 	}
 
-	var tokens [strings]token
-	payload, err := cutTokens(tokens[:], data[1:1+strings], data[lengths:])
+	var tokens [fieldCount]token
+	payload, err := cutTokens(tokens[:], data[1:1+fieldCount], data[headerSize:])
 	if err != nil {
 		return Message{}, err
 	}
@@ -71,7 +71,7 @@ func decodeUserPush(data []byte) (Message, error) {
 	event := m.Event
 	m.Event = eventBroadcast
 	m.Persist = readPersist(tokens[4].raw)
-	switch data[lengths-1] {
+	switch data[headerSize-1] {
 	case opaqueEncoding:
 		m.Payload, m.Binary, m.UserEvent = payload, true, event
 		return m, nil
@@ -86,6 +86,7 @@ func decodeUserPush(data []byte) (Message, error) {
 	}
 }
 
+// wrapUserPush puts a JSON payload into the envelope that Supabase clients use for the events of an application.
 func wrapUserPush(event Term, payload []byte) []byte {
 	const fixed = len(`{"type":"broadcast","event":,"payload":}`)
 	b := make([]byte, 0, fixed+len(event)+len(payload))
@@ -144,15 +145,15 @@ func (v Version) supabaseBroadcast(b channel.Broadcast, meta []byte) (wsframe.Fr
 	return v.Broadcast(b)
 }
 
-// userBroadcast encodes 4, three lengths of one byte (topic, event, metadata), the
-// encoding, topic, event and metadata, and the payload.
+// userBroadcast encodes a binary broadcast for a client. Its header has five bytes: [userBroadcastKind], the lengths of
+// three fields (topic, event, metadata), and the encoding. These fields and the payload follow.
 func userBroadcast(topic, event string, encoding byte, meta, payload []byte) (wsframe.Frame, error) {
 	if len(topic) > maxHeaderField || len(event) > maxHeaderField {
 		return wsframe.Frame{}, ErrHeader
 	}
 
-	const fixed = 5
-	return wsframe.Build(wsframe.Binary, fixed+len(topic)+len(event)+len(meta)+len(payload), func(b []byte) []byte {
+	const headerSize = 5
+	return wsframe.Build(wsframe.Binary, headerSize+len(topic)+len(event)+len(meta)+len(payload), func(b []byte) []byte {
 		b = append(b, userBroadcastKind, byte(len(topic)), byte(len(event)), byte(len(meta)), encoding) //nolint:gosec // at most maxHeaderField
 		b = append(append(append(b, topic...), event...), meta...)
 		return append(b, payload...)

@@ -14,11 +14,14 @@ const (
 	period    = 100 * time.Millisecond // minimum time of one measurement
 	stallTime = 2 * time.Second        // a consumer without progress is broken, not slow
 	minWindow = 4 * ProgressStep
-	minShares = 8       // a quiet topic uses at most this part of the capacity
+	minShares = 8       // the capacity is divided into at least this many shares
 	maxTopics = 1 << 14 // further topics are not counted
 )
 
 // Congestion watches one queue. All methods may be called concurrently.
+//
+// The window is the number of bytes that the consumer handles in half a second, as [Congestion.Done] measures it. The
+// capacity is two windows, and each topic has an equal share of it. A topic is quiet while it offers at most its share.
 //
 // The queue is congested if it has been longer than its window in at least two measurements and still is, or if it is
 // three quarters full. It then admits only quiet topics, and of those up to one and a half windows of bytes per
@@ -67,7 +70,8 @@ func (c *Congestion) Done(bytes int) {
 		c.measured, c.done = now, 0
 		if backlog > max(c.window, minWindow) {
 			c.late++
-		} else if backlog < ProgressStep && c.late > 1 { // the window has limited the consumer
+		} else if backlog < ProgressStep && c.late > 1 {
+			// The rejections have left the consumer without work, so it can handle more than was measured.
 			c.window = min(2*max(c.window, minWindow), c.Limit)
 		}
 		c.age(now)
@@ -90,7 +94,7 @@ func (c *Congestion) Admits(topic string, bytes int) bool {
 	defer c.mu.Unlock()
 	now := time.Now()
 	c.age(now)
-	quiet := c.quiet(topic)
+	wasQuiet := c.quiet(topic)
 	c.offer(topic, bytes)
 
 	window := max(c.window, minWindow)
@@ -103,11 +107,11 @@ func (c *Congestion) Admits(topic string, bytes int) bool {
 	}
 
 	used, allowance := &c.spared.withinShare, window
-	if !c.quiet(topic) {
+	if !c.quiet(topic) { // with this message, the topic is beyond its share
 		used, allowance = &c.spared.beyondShare, window/2
 	}
 
-	if !quiet || *used > allowance { // many topics with one message each are load, too
+	if !wasQuiet || *used > allowance { // many topics with one message each are load, too
 		c.rejected = now
 		return false
 	}

@@ -67,7 +67,7 @@ func listConfig(c Config) (*memberlist.Config, error) {
 	list.ProbeTimeout = 100 * time.Millisecond
 	list.SuspicionMult = 3
 	list.SuspicionMaxTimeoutMult = 2
-	if c.patient() { // the wait is the same with and without the confirmations of other members
+	if c.hasRaisedTimeout() { // the wait is the same with and without the confirmations of other members
 		list.SuspicionMult = int(failure.New(c.FailureTimeout).Extend(failure.Gossip) / list.ProbeInterval)
 		list.SuspicionMaxTimeoutMult = 1
 	}

@@ -14,10 +14,12 @@ import (
 	"github.com/skein-mesh/skein/internal/wait"
 )
 
-// To memberlist, a crash is only silence, so a longer failure_timeout would delay every failover. But a paused
-// process keeps its port and its connections. So a patient member omits a silent one at once if its port is closed,
-// if a later process has its address, or if it has closed a connection. The last fact is for containers, whose
-// address vanishes with them. A member that responds again is listed again.
+// This file tells a crash from a pause, and runs only if failure_timeout is above its default.
+//
+// To memberlist, a crash is only silence, so a longer timeout would delay every failover. But a paused process keeps
+// its port and its connections. So [Serf.Members] omits a silent member at once if its port is closed, if a later
+// process has its address, or if it has closed a connection since its last response. The last rule is for containers,
+// whose address vanishes with them. A member that responds again is listed again.
 
 // crashInterval is the time between two checks of each member.
 const crashInterval = 500 * time.Millisecond
@@ -26,7 +28,7 @@ const crashInterval = 500 * time.Millisecond
 type vitals struct {
 	checking     bool
 	responded    time.Time // when the last successful check began
-	disconnected time.Time
+	disconnected time.Time // set by [Serf.Disconnected]
 	crashed      bool
 }
 
@@ -46,8 +48,8 @@ func (s *Serf) crashed(name string) bool {
 	return s.vitals[name] != nil && s.vitals[name].crashed
 }
 
-// watchPatiently follows the timeouts and the crashes of the other members, until ctx ends or this one leaves.
-func (s *Serf) watchPatiently(ctx context.Context, agent *gossip.Serf) {
+// watchCrashes follows the timeouts and the crashes of the other members, until ctx ends or this one leaves.
+func (s *Serf) watchCrashes(ctx context.Context, agent *gossip.Serf) {
 	var checks sync.WaitGroup
 	defer checks.Wait()
 	tick := time.NewTicker(crashInterval)
@@ -106,7 +108,7 @@ const (
 	ended
 )
 
-// examine checks one member.
+// examine pings a member over UDP. If that fails, it tries a join, because only TCP reveals a closed port.
 func examine(agent *gossip.Serf, node gossip.Member, alive []gossip.Member) sign {
 	_, err := agent.Memberlist().Ping(node.Name, &net.UDPAddr{IP: node.Addr, Port: int(node.Port)})
 	if err == nil {

@@ -23,12 +23,12 @@ const (
 	// may be that of a load balancer, which has selected this member or another new one.
 	joinBalanced     = 40 * time.Millisecond
 	balancedAttempts = 25
-	// joinMissing applies while a seed is not a member, and for some time after the members have
-	// changed, because a seed still responds after it has left. A seed that restarts has no other way to
-	// find the fleet, and waits only a little longer.
+	// joinMissing applies while a seed is not a member: a seed that restarts has no other way to find the fleet, and
+	// waits only a little longer than this. It also applies for one joinIdle after the members have changed, because
+	// a seed still responds after it has left.
 	joinMissing = 400 * time.Millisecond
-	// joinComplete applies otherwise. It reconnects two halves of a fleet that have forgotten each other.
-	joinComplete = 10 * time.Second
+	// joinIdle applies otherwise. It reconnects two halves of a fleet that have forgotten each other.
+	joinIdle = 10 * time.Second
 )
 
 const resolveTimeout = 2 * time.Second
@@ -46,26 +46,29 @@ type seed struct {
 
 // contact is the result of an attempt to join a seed.
 type contact struct {
-	complete     bool      // false before the first result
+	hasResult    bool      // false until the first attempt has ended
 	reached      bool      // an address leads to a member, which may be this one
-	indirect     bool      // such an address is not the one that the member advertises
+	indirect     bool      // no member advertises that address, so it may be that of a load balancer
 	missing      bool      // an address leads to no member
-	unresponsive bool      // and it is unknown whether a process runs there
+	unresponsive bool      // it is unknown whether a process runs at such an address, as after a timeout
 	answered     bool      // the process at such an address has accepted the connection, but not this member
-	next         time.Time // when the attempt in progress began; zero if there is none
+	attemptBegan time.Time // when the attempt after this one began; zero unless it is in progress
 }
 
 // mayHideMembers reports whether the seed may have members that this one cannot reach.
 func (c contact) mayHideMembers() bool {
-	if !c.complete || c.unresponsive {
+	if !c.hasResult || c.unresponsive {
 		return true
 	}
 
-	attempting := !c.next.IsZero()
-	return attempting && time.Since(c.next) > joinMissing
+	attempting := !c.attemptBegan.IsZero()
+	return attempting && time.Since(c.attemptBegan) > joinMissing
 }
 
 // run joins the seed again and again until ctx ends. The constants above explain the pauses.
+//
+// A load balancer can connect this member to itself, or to another new one, although a fleet runs. So behind such an
+// address, run keeps searching until it knows a ready router, and makes its first attempts in quick succession.
 func (d *seed) run(ctx context.Context) {
 	var changed time.Time // when the members last changed
 	for attempt := 1; ; attempt++ {
@@ -76,20 +79,23 @@ func (d *seed) run(ctx context.Context) {
 		}
 
 		searching := c.indirect && !d.serf.knowsReadyRouter()
-		hurry := searching && attempt < balancedAttempts
+		quickRetry := searching && attempt < balancedAttempts
 		if !c.reached {
 			d.serf.missSeeds()
 		} else if !d.serf.Joined() {
-			settled := !hurry || len(d.serf.Members()) > 1
-			if settled {
+			// During the quick attempts, a member that has reached only itself must not conclude that it is the first.
+			conclusive := !quickRetry || len(d.serf.Members()) > 1
+			if conclusive {
 				d.serf.firstJoin()
 			}
 		}
 
 		pause := joinMissing
-		if hurry {
+		if quickRetry {
 			pause = joinBalanced
 		}
+
+		// The next attempt follows after one pause if there is a reason for it, and otherwise after joinIdle.
 		began := time.Now()
 		for due := false; !due; {
 			if !wait.Sleep(ctx, seeds.Jitter(pause)) {
@@ -98,18 +104,20 @@ func (d *seed) run(ctx context.Context) {
 			if !maps.Equal(members, alive(d.agent)) {
 				changed = time.Now()
 			}
-			due = c.missing || searching || time.Since(changed) < joinComplete || time.Since(began) >= joinComplete
+			changedRecently := time.Since(changed) < joinIdle
+			due = c.missing || searching || changedRecently || time.Since(began) >= joinIdle
 		}
 	}
 }
 
-// attempt joins all addresses of the seed that are not known, at the same time.
+// attempt joins all addresses of the seed at the same time. known has the addresses of the living members, which
+// count as reached without a join.
 func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
-	d.record(func(latest *contact) { latest.next = time.Now() })
+	d.record(func(latest *contact) { latest.attemptBegan = time.Now() })
 	addresses, err := d.resolve(ctx)
 	dns, isLookup := errors.AsType[*net.DNSError](err)
 	timedOut := isLookup && dns.IsTimeout
-	c = contact{complete: true, missing: len(addresses) == 0, unresponsive: timedOut}
+	c = contact{hasResult: true, missing: len(addresses) == 0, unresponsive: timedOut}
 
 	errs := make([]error, len(addresses))
 	var joins sync.WaitGroup

@@ -91,7 +91,7 @@ func (s *Serf) anySeed(matches func(contact) bool) bool {
 
 // missSeeds requests new addresses if no seed leads to a member.
 func (s *Serf) missSeeds() {
-	if s.anySeed(func(c contact) bool { return c.reached || !c.complete }) {
+	if s.anySeed(func(c contact) bool { return c.reached || !c.hasResult }) {
 		return
 	}
 	s.seeds.Refresh()

@@ -74,7 +74,7 @@ type Serf struct {
 	changes metric.Int64Counter
 	changed chan struct{}
 	news    chan struct{} // wakes announce
-	review  chan struct{} // wakes watchPatiently
+	review  chan struct{} // wakes watchCrashes
 	timeout *failure.Timeout
 	created chan struct{} // closed once agent is set
 	foreign chan error    // receives the reason why this member must not join the fleet
@@ -95,7 +95,7 @@ type Serf struct {
 	imposter cluster.Member // the latest process that uses the id of this member
 	twins    twins
 	vanished []cluster.Vanished
-	vitals   map[string]*vitals // by name; empty unless this member is patient
+	vitals   map[string]*vitals // by name; empty unless failure_timeout is raised, see crashes.go
 	joining  []*seed
 	onlyTCP  string             // see [cluster.Gossip]
 	warnings loglimit.Allowance // of seeds that cannot be reached
@@ -172,8 +172,8 @@ func (s *Serf) Run(ctx context.Context) error {
 	joining.Go(func() { s.joinSeeds(joinCtx, agent) })
 	joining.Go(func() { s.announce(joinCtx, agent) })
 	joining.Go(func() { s.trackAddress(joinCtx) })
-	if s.config.patient() {
-		joining.Go(func() { s.watchPatiently(joinCtx, agent) })
+	if s.config.hasRaisedTimeout() {
+		joining.Go(func() { s.watchCrashes(joinCtx, agent) })
 	}
 
 	var foreign error

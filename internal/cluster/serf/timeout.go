@@ -20,13 +20,13 @@ const vanishedCounts = failure.Max
 // FailureTimeout implements [cluster.Membership].
 func (s *Serf) FailureTimeout() *failure.Timeout { return s.timeout }
 
-// patient reports whether this member waits longer than the default.
-func (s Settings) patient() bool { return s.FailureTimeout > failure.Default }
+// hasRaisedTimeout reports whether this member waits longer than the default.
+func (s Settings) hasRaisedTimeout() bool { return s.FailureTimeout > failure.Default }
 
 // tagsOf returns all tags of this member.
 func (s Settings) tagsOf(self cluster.Member) map[string]string {
 	tags := encodeTags(self)
-	if s.patient() {
+	if s.hasRaisedTimeout() {
 		tags[tagTimeout] = s.FailureTimeout.String()
 	}
 	return tags
