@@ -25,18 +25,17 @@ const (
 
 // Log is the history of one topic. It must not be used concurrently.
 //
-// The entries have consecutive offsets up to last. Each one has its broadcast at first, may be erased, then expires
-// and keeps only its key for [KeyTime], and is finally removed. They do so in their order, so head <= aging <=
-// first <= len(entries).
+// The entries have consecutive offsets up to last. An entry begins with its broadcast, which [Log.Clear] may erase. It
+// then expires, keeps only its idempotency key for [KeyTime], and is finally removed. Entries pass through these stages
+// in their order, so three indexes divide them: head <= aging <= first <= len(entries).
 type Log struct {
 	limits namespace.History
 	last   channel.Position // of the latest broadcast
-	// entries are in the order of their offsets. Those before head are empty. Those before
-	// first have only their keys left: up to aging they have expired, and the others were erased.
+	// entries are in the order of their offsets.
 	entries  []entry
-	head     int
-	aging    int
-	first    int
+	head     int               // the entries before this index are removed, and empty
+	aging    int               // those from head to here have expired, and have only their keys
+	first    int               // those from aging to here were erased; only the later ones have broadcasts
 	bytes    int               // of the broadcasts
 	keys     map[string]uint64 // offsets by key, see find
 	keyBytes int               // memory of keys
@@ -89,8 +88,11 @@ func (l *Log) ErasedKeyBytes() int { return l.erasedKeyBytes }
 // Has reports whether the log knows the key of a publish.
 func (l *Log) Has(key string) bool { return l.find(key) != 0 }
 
-// find returns the offset of the publish that one with this key repeats, or 0. The first push with
-// a key is listed without its content, and an unknown content matches every other.
+// find returns the offset of the stored publish of which a publish with this key is a duplicate, or 0.
+//
+// The key of a client's push consists of a bare key and a digest of the content, see [pushkey.Cut]. l.keys lists the
+// first push with a bare key under that key alone, and later ones, which have other contents, under their whole keys.
+// A key without a digest matches any content.
 func (l *Log) find(key string) uint64 {
 	bare, content := pushkey.Cut(key)
 	if offset := l.keys[key]; offset != 0 || content == "" {
@@ -141,7 +143,7 @@ func (l *Log) add(e entry) {
 			l.keys = map[string]uint64{}
 		}
 		listed, _ := pushkey.Cut(e.key)
-		if l.keys[listed] != 0 {
+		if l.keys[listed] != 0 { // an earlier push has the same bare key, see find
 			listed = e.key
 		}
 		l.keys[listed] = l.last.Offset

@@ -122,7 +122,7 @@ func (d *dispatcher) call(ctx context.Context, w http.ResponseWriter, r *http.Re
 	if err != nil {
 		return err
 	}
-	if r.Body == http.NoBody {
+	if r.Body == http.NoBody { // the screen has dropped the body, and expected the call to be rejected
 		return errBodyDropped
 	}
 
@@ -130,6 +130,7 @@ func (d *dispatcher) call(ctx context.Context, w http.ResponseWriter, r *http.Re
 	draft := newDraft(result)
 	defer draft.release()
 
+	// If a batch has failed, its response also has the member "error", which is inserted after the opening brace.
 	batch, _ := resp.(*routerv1.PublishBatchResponse)
 	if failure := batchFailure(batch.GetResults()); failure != nil {
 		members := draft.line[len("{"):]

@@ -18,13 +18,15 @@ const (
 	laneBody  = laneBytes - 4<<10 // the rest is for the head
 	// laneTime is the time for a body to follow its head. Then net/http takes over.
 	laneTime = 100 * time.Millisecond
-	// watchTime is the time after which the client of a waiting call is watched, at the earliest.
+	// watchTime is the minimum time for which a call runs before the lane watches for a hang-up of its client.
 	watchTime = time.Second
-	// firstBytes begin a request. As in net/http, line ends among them still belong to the request before.
+	// firstBytes is the number of bytes that show that a request has begun. As in net/http, line ends at their start
+	// are skipped, because they belong to the request before.
 	firstBytes = 4
 )
 
-// lane serves the [usual] requests of one connection, with the same handler as net/http.
+// lane is a fast path: a minimal HTTP/1.1 server for the [usual] requests of one connection, with the same handler as
+// net/http. See [lanes] for how a connection enters and leaves it.
 //
 // Each request takes it through the phases in their order. A stop interrupts it only while it is idle. Its
 // goroutine is the only reader, except during a slow request: check then reads to notice a hang-up, until unwatch
@@ -87,7 +89,7 @@ func (l *lane) serve() {
 	}
 }
 
-// await reports whether a request has begun.
+// await waits for the first bytes of the next request, and reports whether the lane should serve it.
 func (l *lane) await() bool {
 	_ = l.conn.SetReadDeadline(time.Now().Add(idleTime)) // if the connection is closed, the read fails too
 	accepting := l.enter(idle)
@@ -103,7 +105,7 @@ func (l *lane) await() bool {
 	return l.enter(receiving)
 }
 
-// enter reports whether the server still accepts requests.
+// enter sets the phase, and reports whether the server still accepts requests.
 func (l *lane) enter(p phase) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,7 +182,8 @@ func (l *lane) handle(r *http.Request) bool {
 	return err == nil
 }
 
-// setAlarm needs the lock. One timer covers many requests, because a timer for each would wake threads.
+// setAlarm schedules check for the current request. The caller holds mu. A timer for each request would wake threads,
+// so the timer is never stopped. If it finds a later request being handled, watch sets it again.
 func (l *lane) setAlarm() {
 	request := l.requests
 	l.alarm = time.AfterFunc(watchTime, func() { l.check(request) })
@@ -201,7 +204,7 @@ func (l *lane) check(request int) {
 	watched <- first[:n]
 }
 
-// watch returns nil unless the request is still being handled.
+// watch returns the channel for what check reads, or nil if the request with this number is no longer being handled.
 func (l *lane) watch(request int) chan<- []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,8 +15,9 @@ import (
 // connection for each request would only pay for it.
 const laneStreak = 2
 
-// lanes takes a connection from net/http after some [usual] requests, and gives it back before
-// the first request that is not. Decision 0040 has the reasons. It is the listener of these connections.
+// lanes hijacks a connection from net/http after some [usual] requests, and serves it in a [lane]. Before the first
+// request that is not usual, it gives the connection back. For that, lanes is also a [net.Listener], from which the
+// HTTP server accepts the connection again. Decision 0040 has the reasons.
 type lanes struct {
 	screen   *screen
 	address  net.Addr
@@ -36,7 +37,7 @@ func newLanes(s *screen, address net.Addr) *lanes {
 	return ls
 }
 
-// streakKey has the number of usual requests that a connection has sent in a row.
+// streakKey is the context key for the number of usual requests that a connection has sent in a row.
 type streakKey struct{}
 
 func withStreak(ctx context.Context, _ net.Conn) context.Context {
@@ -69,7 +70,7 @@ func (ls *lanes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// take returns nil if the connection has failed.
+// take sends the response to r, and hijacks its connection for a new lane. It returns nil if the connection has failed.
 func (ls *lanes) take(w http.ResponseWriter, r *http.Request) *lane {
 	control := http.NewResponseController(w)
 	if err := control.Flush(); err != nil {
@@ -81,6 +82,8 @@ func (ls *lanes) take(w http.ResponseWriter, r *http.Request) *lane {
 	}
 
 	unread, _ := buffered.Peek(buffered.Reader.Buffered()) // it has these bytes
+
+	// If an earlier lane has given the connection back, its wrapper is removed, so that wrappers do not pile up.
 	if before, ok := conn.(unwrapper); ok {
 		conn = before.unwrap().Conn
 		unread = slices.Concat(unread, before.unwrap().unread)
@@ -88,7 +91,7 @@ func (ls *lanes) take(w http.ResponseWriter, r *http.Request) *lane {
 	return newLane(conn, unread, r, ls.screen)
 }
 
-// add reports whether the server still accepts requests.
+// add registers a lane, and reports whether the server still accepts requests.
 func (ls *lanes) add(l *lane) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -141,7 +144,7 @@ func (ls *lanes) stop(ctx context.Context) {
 	}
 }
 
-// each also prevents new lanes.
+// each calls do for every open lane. It is only for a stop, because it also prevents new lanes.
 func (ls *lanes) each(do func(*lane)) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

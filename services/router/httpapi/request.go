@@ -39,7 +39,7 @@ func decode(text []byte, request proto.Message) error {
 	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return errors.New("must be a JSON object")
 	}
-	return d.mistake
+	return d.deferredErr
 }
 
 func messagesOf(request proto.Message) []*routerv1.PublishRequest {
@@ -52,20 +52,28 @@ func messagesOf(request proto.Message) []*routerv1.PublishRequest {
 	return nil
 }
 
-// dialect is the [jsonform.Dialect] of one request.
+// dialect is the [jsonform.Dialect] of one request. It reads the text before [decode] has checked its syntax, so a
+// check can fail in two ways:
+//
+//   - It returns its error if reading must stop, as at an unknown field or an oversized value. The caller gets that
+//     error even if the text is also invalid JSON.
+//   - It sets deferredErr if invalid JSON could be the real cause, as for a value that protojson rejects. Reading
+//     continues, and a syntax error, which has a line and a column, is reported instead.
 type dialect struct {
-	mistake error // the first wrong or repeated value; invalid JSON may be its cause, and is reported instead
+	deferredErr error // the first error of the second kind
 }
 
-// Object implements [jsonform.Dialect].
+// Object implements [jsonform.Dialect]. The members "payload" and "binary" set the same field of the proto, so it reads
+// them last, when it knows which of them the object has.
 func (d *dialect) Object(m protoreflect.Message, text []byte) error {
 	members, complete := jsonform.Members(make([]jsonform.Member, 0, 8), m, text, maxMembers)
-	var payload, binary jsonform.Member
+	var payload, binary jsonform.Member // their Field is nil until the loop finds them
 	for i, v := range members {
+		secondPayload := v.Field == payload.Field || v.Field == binary.Field
 		switch {
 		case v.Proto == nil:
 			return fmt.Errorf("unknown field %.64q", v.Name)
-		case v.Field == payload.Field, v.Field == binary.Field:
+		case secondPayload:
 			return fmt.Errorf("duplicate field %q", v.Name)
 		case v.Name == jsonform.Binary:
 			binary = v
@@ -81,28 +89,30 @@ func (d *dialect) Object(m protoreflect.Message, text []byte) error {
 	switch {
 	case !complete:
 		return fmt.Errorf("an object has more than %d fields", maxMembers)
-	case binary.IsNull():
+	case binary.IsNull(): // the usual case: the object has a JSON payload, or no payload at all
 		return payload.Read(d, m)
 	case !payload.IsNull():
 		return errors.New("set either payload or binary, not both")
 	case binary.Value[0] != '"':
 		return errors.New("binary: must be a string in base64")
 	}
+	// The payload is binary, and protojson decodes its base64.
 	d.merge(m, fmt.Appendf(nil, `{"payload":{"binary":%s}}`, binary.Value))
 	return nil
 }
 
-// member reads a member that is no payload.
+// member reads a member other than "payload" and "binary". earlier has the members before it in the same object.
 func (d *dialect) member(m protoreflect.Message, v jsonform.Member, earlier []jsonform.Member) error {
 	repeated := slices.ContainsFunc(earlier, func(e jsonform.Member) bool { return e.Proto == v.Proto })
 	if repeated {
 		m.Clear(v.Proto) // so that repeated lists do not add up
-		if d.mistake == nil {
-			d.mistake = fmt.Errorf("duplicate field %q", v.Name)
+		if d.deferredErr == nil {
+			d.deferredErr = fmt.Errorf("duplicate field %q", v.Name)
 		}
 	}
-	if d.mistake == nil && !v.IsNull() && v.Excluded(m) {
-		d.mistake = fmt.Errorf("error parsing %q, oneof %s is already set", v.Name, v.Proto.ContainingOneof().FullName())
+	if d.deferredErr == nil && !v.IsNull() && v.Excluded(m) {
+		d.deferredErr = fmt.Errorf("error parsing %q, oneof %s is already set",
+			v.Name, v.Proto.ContainingOneof().FullName())
 	}
 
 	err := v.Read(d, m)
@@ -134,11 +144,12 @@ func (d *dialect) Other(m protoreflect.Message, v jsonform.Member) error {
 	return nil
 }
 
-// merge lets protojson read one field. It knows all forms of numbers and bytes, and has the words for wrong types.
+// merge lets protojson read an object with one field into m, because protojson knows all forms of numbers and bytes,
+// and explains wrong types. Its error becomes deferredErr.
 func (d *dialect) merge(m protoreflect.Message, object []byte) {
-	if d.mistake == nil {
+	if d.deferredErr == nil {
 		part := m.New().Interface()
-		d.mistake = protojson.Unmarshal(object, part)
+		d.deferredErr = protojson.Unmarshal(object, part)
 		proto.Merge(m.Interface(), part)
 	}
 }

@@ -66,7 +66,9 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		claim.Release()
 		rejectBody(w, r, within, func() { s.refuse(w, since(r, began), err) })
 		return
-	case err != nil: // the caller needs to hear about its key first
+	case err != nil:
+		// An unknown API key is the more useful error, so the request goes on to the interceptors, which reject it.
+		// NoBody shows the dispatcher that the body was dropped, see errBodyDropped.
 		empty := r.Clone(r.Context())
 		empty.Body = http.NoBody
 		rejectBody(w, r, within, func() { s.next.ServeHTTP(w, empty) })
@@ -85,7 +87,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		keepForResponse(w, claim)
 	}
 	r.Body = wholeBody{bytes.NewBuffer(body)}
-	if known && r.URL.Path != publishPath { // the most frequent request has no list, and saves this copy
+	if known && r.URL.Path != publishPath { // a publish has no lists for growClaim, so it saves this copy
 		r = r.WithContext(context.WithValue(r.Context(), shareKey{}, memory))
 	}
 	s.next.ServeHTTP(announcingWriter{w, responding}, since(r, began))
@@ -99,7 +101,7 @@ func keepForResponse(w http.ResponseWriter, claim *grpccall.Claim) {
 	case w.Header().Get("Content-Length") == "":
 		claim.Release()
 	default:
-		// Only a lane has no deadlines, and it sends the response after the claim has ended.
+		// This fails only in a lane, which needs no deadline, because it sends the response after the claim has ended.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bodyTime))
 	}
 }

@@ -37,6 +37,9 @@ func (s *Store) Read(
 
 	page := &meshv1.ReadHistoryResponse{Epoch: c.at.Epoch, Offset: c.at.Offset}
 	page.AllLatest = req.GetLatest() > 0
+
+	// read.lua adds an offset without a body in two cases. After a position, it is the offset of the last erased
+	// message. In a read of the latest messages, it is 0, and means that the size limit has left some out.
 	offsets := c.offsets
 	if n := len(c.texts); len(offsets) > n {
 		page.ErasedOffset = min(uint64(offsets[n]), c.at.Offset) //nolint:gosec // never negative

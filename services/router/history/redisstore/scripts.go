@@ -137,7 +137,8 @@ func guard(ticket ledger.Ticket, deadline int64, room int) packed {
 	return p.decimal(mark).decimal(markTTL.Milliseconds())
 }
 
-// header adds the values that open.lua unpacks.
+// header adds the values that open.lua unpacks, in its order. Some numbers are also sent as text, which saves the
+// script a conversion.
 func (s *Store) header(p packed, c *scriptCall) packed {
 	info := "INFO"
 	if s.noInfo.Load() {

@@ -29,7 +29,7 @@ const (
 	replicaTime = callTimeout / 2
 )
 
-// A publish that is retried must not fail for the time that this has taken.
+// This does not compile unless maxWait covers all retries of a publish, which could otherwise fail for their duration.
 const _ = uint64(maxWait - retryTime - callTimeout)
 
 var (

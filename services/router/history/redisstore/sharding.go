@@ -101,7 +101,8 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 	// The server may have its own rule for hash tags, which some bytes of an idempotency key could confuse.
 	sh := sharding{scope: oneTopic, guessed: guessed}
 	if i := slices.IndexFunc(found, placement.isKnown); i >= 0 {
-		sh.refusedBytes, err = findRefusedBytes(ctx, client, sameSlot[i][1])
+		markKey := sameSlot[i][1] // its server has just responded, and its hash tag has no further braces
+		sh.refusedBytes, err = findRefusedBytes(ctx, client, markKey)
 		sh.guessed = guessed || err != nil
 	}
 	return sh, nil
@@ -120,6 +121,8 @@ func findRefusedBytes(ctx context.Context, client rueidis.Client, key string) (s
 		for length := range samples {
 			keys = append(keys, key+strings.Repeat("k", length)+specialBytes[i:i+1])
 		}
+		// locate also runs the first and the last key alone, to tell a refusal from an outage. So both are the plain
+		// key: with a special byte, that run could be refused too, and the result would be unknown.
 		trials = append(trials, append(keys, key))
 	}
 

@@ -27,7 +27,7 @@ const (
 	renewInterval = time.Hour
 )
 
-// A running router must keep its marks, even across a long outage.
+// This does not compile unless a mark outlasts 12 renewals. A running router must keep its marks across a long outage.
 const _ = uint64(markTTL - 12*renewInterval)
 
 // markRoot returns the beginning of the key of a mark, which puts it into its unit.
