@@ -21,14 +21,14 @@ func (j *planRun) absence(now time.Time) absence {
 // recordAbsence keeps the numbers of the run that ends now.
 func (p *Planner) recordAbsence(now time.Time) {
 	p.absences = slices.DeleteFunc(p.absences, func(a absence) bool { return now.Sub(a.ended) > absenceShown })
-	p.absences = append(p.absences, p.plan.absence(now))
+	p.absences = append(p.absences, p.run.absence(now))
 }
 
 // stayedAway adds up the current run and the recent ones.
 func (p *Planner) stayedAway(now time.Time) (gone, moved uint64) {
 	runs := p.absences
-	if p.plan != nil {
-		runs = append(slices.Clone(runs), p.plan.absence(now))
+	if p.run != nil {
+		runs = append(slices.Clone(runs), p.run.absence(now))
 	}
 
 	for _, a := range runs {

@@ -116,7 +116,7 @@ func (c *canary) left(n *node) int { return grown(n.GetMoved(), c.limits[incarna
 
 // limit reduces the planned moves of a rollout to those of the canary.
 func (c *canary) limit(p *pool) {
-	if !c.moving || !p.handing {
+	if !c.moving || !p.inRollout {
 		return
 	}
 	for _, n := range p.nodes {

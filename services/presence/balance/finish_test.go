@@ -35,7 +35,7 @@ func TestLastClientsOfARolloutDoNotWaitForTheWeightsOfItsTarget(t *testing.T) {
 func TestAbortEmptiesAnEdgeThatItsRolloutHasFilled(t *testing.T) {
 	source := &node{Edge: &fleetv1.Edge{Group: "green"}, count: 1, gives: true, filling: true}
 	target := &node{Edge: &fleetv1.Edge{Group: "blue"}, count: 11, share: 100, takes: true}
-	p := &pool{nodes: []*node{source, target}, count: 12, from: "green", handing: true}
+	p := &pool{nodes: []*node{source, target}, count: 12, from: "green", inRollout: true}
 
 	p.planMoves(0)
 	if source.moves != 1 {

@@ -15,9 +15,9 @@ type node struct {
 	*fleetv1.Edge
 
 	count   int
-	serving bool
+	serving bool    // it is ready, or see [fleet.emptyUnreadySources]
 	old     bool    // a rolling restart replaces its release
-	filling bool    // the current plan moves connections here
+	filling bool    // the current run moves connections here, see [planRun.mark]
 	share   float64 // relative share of the connections
 	gives   bool    // connections may move away
 	takes   bool    // connections may move here
@@ -30,8 +30,8 @@ type node struct {
 // deficit returns the number of connections below the target.
 func (n *node) deficit() int { return max(0, n.target-n.count) }
 
-// close reports whether the edge has at most slightly more connections than its target.
-func (n *node) close() bool {
+// nearTarget reports whether the edge has at most slightly more connections than its target.
+func (n *node) nearTarget() bool {
 	const share, few = 0.01, 2
 	return n.count-n.target <= max(few, int(share*float64(n.target)))
 }
@@ -56,26 +56,27 @@ func (r release) String() string {
 
 // pool is a set of edges that are balanced with each other.
 type pool struct {
-	nodes   []*node // serving edges, sorted by id
-	count   int     // connections of the pool, including those of draining edges
-	leaving int     // connections on draining edges
-	away    int     // moved connections that have not reconnected yet
-	newest  release // target of a rolling restart, or zero
-	from    string  // group that a rollout empties, if handing
-	handing bool    // a rollout is active
+	nodes     []*node // serving edges, sorted by id
+	count     int     // connections of the pool, including those of draining edges
+	leaving   int     // connections on draining edges
+	away      int     // moved connections that have not reconnected yet
+	newest    release // target of a rolling restart, or zero
+	from      string  // the source, which is the group that the rollout empties; only with inRollout
+	inRollout bool    // a rollout is active
 
-	sourceIsLow bool // load balancers have had time to read the minimum weight of the group from
-	finishing   bool // only the last clients of that group move in this step
+	// weight.go sets these.
+	sourceIsLow bool // load balancers have had time to read the minimum weight of the source
+	finishing   bool // only the last clients of the source move in this step
 }
 
 // fleet is the input and the intermediate result of one step.
 type fleet struct {
-	at      time.Time
-	nodes   []*node // all edges, sorted by id
-	pools   []*pool
-	rollout *fleetv1.Rollout // nil without a rollout, or if the target group has no serving edge
-	paused  bool
-	trial   bool // the rollout runs only for a canary
+	at          time.Time
+	nodes       []*node // all edges, sorted by id
+	pools       []*pool
+	rollout     *fleetv1.Rollout // nil without a rollout, or if the target group has no serving edge
+	paused      bool
+	canaryMoves bool // the rollout is stored as paused, and runs only for a canary
 
 	overrides      *fleetv1.Overrides
 	choice         *fleetv1.Choice // of the group that gets the new clients; may be empty
@@ -189,21 +190,23 @@ func (f *fleet) findPools() {
 		highest = max(highest, p.count)
 	}
 	for group, p := range pools {
-		if f.rests(group, p.count, highest) {
+		if f.getsNoClients(group, p.count, highest) {
 			p.idle()
 		}
 	}
 	if f.rollout != nil {
-		pools[f.rollout.GetTo()].handOver(f.rollout, choice.Held(f.overrides))
+		pools[f.rollout.GetTo()].followRollout(f.rollout, choice.Held(f.overrides))
 	}
 	for _, p := range f.pools {
-		p.roll()
+		p.followRestart()
 	}
 }
 
-// rests reports whether the pool of a group should get no new clients. Only outside of a deployment does that depend on
-// its clients, compared with those of the largest pool.
-func (f *fleet) rests(group string, clients, largest int) bool {
+// getsNoClients reports whether the pool of a group should get no new clients. In a blue-green deployment, the chosen
+// group gets them, and the waiting one only if the chosen one cannot serve; see package choice. Any other group gets
+// none if it has very few clients compared with the largest pool.
+func (f *fleet) getsNoClients(group string, clients, largest int) bool {
+	// Edges without a group stand in for blue as long as no serving edge has that name.
 	named := slices.ContainsFunc(f.nodes, func(n *node) bool { return n.serving && n.GetGroup() == f.choice.GetChosen() })
 	standsIn := group == "" && f.choice.GetChosen() == choice.Blue && !named
 
@@ -227,10 +230,10 @@ func (p *pool) idle() {
 	}
 }
 
-// handOver moves all connections from one group to the other. If the rollout is paused,
-// both groups keep their connections. If it is held, the source also gets the new ones.
-func (p *pool) handOver(r *fleetv1.Rollout, held bool) {
-	p.handing, p.from = true, r.GetFrom()
+// followRollout takes the share of the rollout's source away, so that all its connections move. If the rollout is
+// paused, both groups keep their connections. If it is also held, see [choice.Held], the source gets the new ones.
+func (p *pool) followRollout(r *fleetv1.Rollout, held bool) {
+	p.inRollout, p.from = true, r.GetFrom()
 	waiting := r.GetFrom()
 	if held {
 		waiting = r.GetTo()
@@ -246,11 +249,11 @@ func (p *pool) handOver(r *fleetv1.Rollout, held bool) {
 	}
 }
 
-// roll detects a rolling restart. The release of the last started edge is the new one. Its
+// followRestart detects a rolling restart. The release of the last started edge is the new one. Its
 // edges keep their connections, and only edges with old releases move connections, because
 // their clients must reconnect anyway.
-func (p *pool) roll() {
-	if p.handing {
+func (p *pool) followRestart() {
+	if p.inRollout {
 		return
 	}
 	last, several := p.nodes[0], false
@@ -275,9 +278,10 @@ func (f *fleet) draining() bool {
 	return slices.ContainsFunc(f.nodes, func(n *node) bool { return n.drains() && !f.leaves(n.GetGroup()) })
 }
 
-// urgent reports whether clients wait for an abort, or new clients reach a group that a canary tries.
+// urgent reports whether a rollout has moves that must not wait. In an abort, clients are in a rejected group. In a
+// canary, the untested group gets all new clients until the moves end.
 func (f *fleet) urgent() bool {
-	return f.emptying() && (f.trial || f.rollout.GetAbort())
+	return f.emptying() && (f.canaryMoves || f.rollout.GetAbort())
 }
 
 // emptying reports whether a rollout has connections to move.

@@ -26,11 +26,12 @@ type flow struct {
 	suspicion *suspicion               // nil without one
 }
 
-// suspicion is a measurement which says that load balancers ignore the weights. They are right to avoid an edge that
-// has crashed, whose last report outlives it by some seconds. So it holds only when the edges have reported again.
+// suspicion is an unconfirmed measurement which says that load balancers ignore the weights. The cause could also be a
+// crashed edge with a high weight: load balancers avoid it, while its last report stays valid for some seconds. So the
+// measurement counts only when all favoured edges have reported again.
 type suspicion struct {
 	measured, wanted float64
-	awaited          map[string]*fleetv1.Edge // the favoured edges that have not, with their report at that time
+	awaited          map[string]*fleetv1.Edge // favoured edges without a newer report, and their report at that time
 }
 
 // counters contains the counters of one incarnation of an edge.
@@ -59,7 +60,7 @@ func (f *flow) step(at time.Time, edges []*fleetv1.Edge, window time.Duration) {
 		latest[e.GetId()] = now
 		before, known := f.last[e.GetId()]
 		if !known || before.incarnation != now.incarnation {
-			before = now
+			before = now                // the counters of an edge that is new to the planner show no change yet
 			if f.last != nil && known { // the previous incarnation was counted, so all connections of the new one are new
 				before = counters{}
 			}
@@ -101,8 +102,8 @@ func (f *flow) arriving() int {
 	return total
 }
 
-// leaving returns by how many connections the edges have shrunk while their oldest valid report was under way. When
-// many clients leave together, edges seem to differ by up to this number, because they report at different times.
+// leaving returns by how many connections the edges have shrunk within the last [Lease], the age of the oldest report.
+// When many clients leave together, edges seem to differ by up to this number, because they report at different times.
 func (f *flow) leaving() int {
 	latest := f.ticks[len(f.ticks)-1]
 	before := f.ticks[max(0, len(f.ticks)-1-int(Lease/StepInterval))]
@@ -140,7 +141,8 @@ func (f *flow) returned(nodes []*node) (moved, back int) {
 	}
 	s := spans[0]
 	moved = s.moved - s.recent
-	return moved, moved - min(moved, max(0, s.missing-s.recent))
+	stillAway := max(0, s.missing-s.recent) // the recent moves are expected to be missing
+	return moved, moved - min(moved, stillAway)
 }
 
 // arrived returns the number of connections that some edges have opened within the window.
@@ -173,7 +175,7 @@ func (f *flow) spans(nodes []*node) []span {
 		if latest.at.Sub(t.at) < lateReturn {
 			s.recent += n
 		}
-		s.missing = max(0, sumOf(nodes, f.ticks[i].connections)-now)
+		s.missing = max(0, sumOf(nodes, f.ticks[i].connections)-now) // f.ticks[i] is the tick before t
 		spans = append(spans, s)
 	}
 	slices.Reverse(spans)
@@ -188,8 +190,8 @@ func sumOf(nodes []*node, counts map[string]int) (total int) {
 	return total
 }
 
-// confirm discards the measurement if an edge with a high weight has vanished, and accepts a suspicion once all of them
-// have outlived it.
+// confirm discards the measurement if an edge with a high weight has vanished. It accepts a [suspicion] once all these
+// edges have sent a newer report.
 func (f *flow) confirm(nodes []*node) {
 	running, before := map[string]*fleetv1.Edge{}, f.favoured
 	f.favoured = map[string]*fleetv1.Edge{}
@@ -220,10 +222,10 @@ func (f *flow) confirm(nodes []*node) {
 	}
 }
 
-// respond counts where the latest clients connected. With enough clients, it decides
+// measure counts where the latest clients connected. With enough clients, it decides
 // whether load balancers follow the weights. Edges with the minimum weight should receive
 // few clients.
-func (f *flow) respond(p *pool) {
+func (f *flow) measure(p *pool) {
 	opened := f.ticks[len(f.ticks)-1].opened
 	var high, low, favoured, all float64
 	for _, n := range p.nodes {
@@ -245,7 +247,7 @@ func (f *flow) respond(p *pool) {
 
 	measured, wanted := f.high/(f.high+f.low), f.expected/(f.high+f.low)
 	switch {
-	case measured >= wanted*response:
+	case measured >= wanted*followedRatio:
 		f.effect, f.suspicion = followed, nil
 	case f.suspicion == nil:
 		f.suspicion = &suspicion{measured: measured, wanted: wanted, awaited: maps.Clone(f.favoured)}
@@ -263,6 +265,6 @@ const (
 )
 
 const (
-	evidence = 40  // number of new connections for a reliable result
-	response = 0.6 // minimum ratio of the measured and the expected share, if load balancers follow the weights
+	evidence      = 40  // number of new connections for a reliable result
+	followedRatio = 0.6 // minimum ratio of the measured and the expected share, if load balancers follow the weights
 )

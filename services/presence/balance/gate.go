@@ -52,13 +52,13 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 
 	if f.draining() {
 		closeGate(GateDrain, "an edge is draining")
-	} else if p.rolling(f) {
+	} else if p.recentDrain(f) {
 		closeGate(GateDrain, "an edge drained in the last %s", p.settings.DrainCooldown)
 	}
 
 	moved, back := p.returned(f)
 	fewReturned := moved >= fewMoves && float64(back) < backShare*float64(moved)
-	onlyWaiting := p.plan != nil && moved == 0 && p.flow.series.blocked && movesOf(f.nodes) == 0
+	onlyWaiting := p.run != nil && moved == 0 && p.flow.series.blocked && movesOf(f.nodes) == 0
 	if fewReturned {
 		closeGate(GateReturn, "%d of %d moved clients have reconnected", back, moved)
 	} else if onlyWaiting && f.away() >= fewMoves {

@@ -63,8 +63,8 @@ func (m *membership) known(f *fleet) bool {
 	return m.samples > steadySamples && !anyStays(f, m.changed)
 }
 
-// rolling reports whether an edge drains, or did so within the cooldown. Urgent moves do not wait for the cooldown.
-func (p *Planner) rolling(f *fleet) bool {
+// recentDrain reports whether an edge drains, or did so within the cooldown. Urgent moves do not wait for the cooldown.
+func (p *Planner) recentDrain(f *fleet) bool {
 	if f.urgent() {
 		return f.draining()
 	}

@@ -63,8 +63,8 @@ func (p *pool) planMoves(away int) {
 	for i, target := range apportion(p.count+away, weights, have) {
 		n := p.nodes[i]
 		n.target = target
-		leaves := p.handing && n.GetGroup() == p.from // an abort can reverse the plan that has filled it
-		if n.filling && n.close() && !leaves {
+		leaves := p.inRollout && n.GetGroup() == p.from // an abort can reverse the plan that has filled it
+		if n.filling && n.nearTarget() && !leaves {
 			n.gives = false
 		}
 	}

@@ -11,14 +11,15 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-// planRun is the current rebalance run. [Planner.begin] creates it, and [Planner.end] turns it into a record of the
-// history. A closed gate suspends its moves, but the run lasts until it has an outcome.
+// planRun is the current rebalance run. Each step computes a new plan, which is the targets and moves of the edges, and
+// a run carries out these plans over many steps. [Planner.begin] creates it, and [Planner.end] turns it into a record
+// of the history. A closed gate suspends its moves, but the run lasts until it has an outcome.
 type planRun struct {
 	number    uint64
 	trigger   fleetv1.Trigger
 	reason    string
 	began     time.Time
-	predicted int
+	predicted int              // the moves of the plan at the start
 	rate      float64          // moves of the fleet per second
 	before    []*fleetv1.Share // nil until the first step is complete
 	moved     uint64           // connections so far
@@ -26,7 +27,7 @@ type planRun struct {
 	filled    map[string]bool  // edges with a deficit at the start, by id/incarnation
 
 	// Reasons for other moves than predicted.
-	edges   string // of the membership at the start
+	edges   string // the value of membership.edges at the start
 	changed bool   // the edges have changed, not counting silent ones
 	gone    int    // moved connections that the planner has stopped waiting for
 }
@@ -41,9 +42,10 @@ func (p *Planner) needed(f *fleet) bool {
 		return false
 	}
 
+	// Reports are taken at different times, so clients that come and go can look like this many moves.
 	uncertain := p.flow.arriving() + p.flow.leaving()
-	worthwhile := moves > p.worth(f)+uncertain
-	return worthwhile || p.applied || f.emptying() || p.inherits(f)
+	worthwhile := moves > p.moveThreshold(f)+uncertain
+	return worthwhile || p.requested || f.emptying() || p.inherits(f)
 }
 
 // inherits reports whether a previous planner has left a run unfinished. Edges know that from their
@@ -58,26 +60,27 @@ func (p *Planner) inherits(f *fleet) bool {
 // run.
 func (p *Planner) begin(f *fleet) {
 	moves := movesOf(f.nodes)
-	waiting := f.paused || p.rolling(f) || !p.members.known(f) || p.stalled(f)
+	waiting := f.paused || p.recentDrain(f) || !p.members.known(f) || p.stalled(f)
 	waiting = waiting || p.silence.awaited(f) != nil
 
 	switch {
-	case p.plan != nil:
-		p.plan.rate = max(p.plan.rate, p.rate(f, moves))
+	case p.run != nil:
+		// The rate does not fall with the remaining moves, unless weights are ignored or a rollout has its own rate.
+		p.run.rate = max(p.run.rate, p.rate(f, moves))
 		if p.weightsIgnored(f) || f.emptying() {
-			p.plan.rate = p.rate(f, moves)
+			p.run.rate = p.rate(f, moves)
 		}
 	case !waiting && p.needed(f):
-		p.plan = &planRun{
+		p.run = &planRun{
 			number: p.number() + 1, trigger: p.trigger(f), reason: p.because(f, moves), began: f.at,
 			predicted: moves, rate: p.rate(f, moves), edges: p.members.edges, filled: map[string]bool{},
 		}
 		for _, n := range f.nodes {
-			p.plan.filled[incarnationOf(n)] = n.takes && n.deficit() > 0
+			p.run.filled[incarnationOf(n)] = n.takes && n.deficit() > 0
 		}
-		p.applied = false
+		p.requested = false
 	case moves == 0:
-		p.applied = false
+		p.requested = false
 	}
 }
 
@@ -92,9 +95,9 @@ func (p *Planner) number() uint64 {
 // incarnationOf returns the id and the incarnation of an edge.
 func incarnationOf(n *node) string { return fmt.Sprintf("%s/%d", n.GetId(), n.GetIncarnation()) }
 
-// end ends the run when it is complete or must stop.
+// end ends the run when it is complete or must stop. Otherwise it counts the step for [planRun.late].
 func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
-	if p.plan == nil {
+	if p.run == nil {
 		return
 	}
 
@@ -102,7 +105,7 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 	if outcome == "" {
 		mayMove := len(gates) == 0 && movesOf(f.nodes) > 0
 		if mayMove && !slices.ContainsFunc(f.nodes, (*node).waitsForHandler) {
-			p.plan.moving++
+			p.run.moving++
 		}
 		return
 	}
@@ -113,14 +116,14 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 		}
 	}
 
-	outcome += p.plan.deviation()
-	record := p.plan.record()
+	outcome += p.run.deviation()
+	record := p.run.record()
 	record.Ended, record.Outcome, record.After = timestamppb.New(f.at), outcome, shares(f)
 	p.history = append(p.history, record)
 	p.history = p.history[max(0, len(p.history)-keepRecords):]
 
 	p.recordAbsence(f.at)
-	p.plan = nil
+	p.run = nil
 	p.setWeights(f)
 }
 
@@ -134,7 +137,7 @@ func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 	switch {
 	case f.paused:
 		return "stopped: paused by an operator"
-	case p.rolling(f):
+	case p.recentDrain(f):
 		return "stopped: an edge drains"
 	case p.progress.stalled != "":
 		return "stopped: " + p.progress.stalled
@@ -150,9 +153,9 @@ func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 		return Balanced
 	case f.emptying():
 		return ""
-	case waits && near(f) && p.plan.moved > 0:
+	case waits && near(f) && p.run.moved > 0:
 		return Balanced + " except for " + counted(moves, "connection")
-	case moves <= p.worth(f) && p.plan.late():
+	case moves <= p.moveThreshold(f) && p.run.late():
 		return Balanced + " except for " + counted(moves, "connection") + ", because clients connect and disconnect"
 	}
 	return ""
@@ -173,7 +176,7 @@ func (n *node) waitsForHandler() bool {
 // near reports whether every edge is so close to its target that new weights are not
 // worth the wait.
 func near(f *fleet) bool {
-	return !slices.ContainsFunc(f.serving(), func(n *node) bool { return n.moves > 0 && !n.close() })
+	return !slices.ContainsFunc(f.serving(), func(n *node) bool { return n.moves > 0 && !n.nearTarget() })
 }
 
 // note stores the state of the fleet before the run. j may be nil.
@@ -199,7 +202,7 @@ func (p *Planner) account(f *fleet) {
 		moved += uint64(n) //nolint:gosec // positive
 	}
 
-	j := p.plan
+	j := p.run
 	if j == nil {
 		last := len(p.history) - 1
 		if moved > 0 && last >= 0 && f.at.Sub(p.history[last].GetEnded().AsTime()) <= lastReports {
@@ -263,7 +266,7 @@ func (p *Planner) trigger(f *fleet) fleetv1.Trigger {
 		return fleetv1.Trigger_TRIGGER_ROLLOUT
 	case slices.ContainsFunc(f.serving(), overloaded):
 		return fleetv1.Trigger_TRIGGER_OVERLOAD
-	case p.applied && movesOf(f.nodes) <= p.worth(f):
+	case p.requested && movesOf(f.nodes) <= p.moveThreshold(f):
 		return fleetv1.Trigger_TRIGGER_APPLIED
 	default:
 		return fleetv1.Trigger_TRIGGER_DEFICIT
@@ -302,8 +305,8 @@ func (p *Planner) because(f *fleet, moves int) string {
 	if !p.decided && slices.ContainsFunc(f.nodes, (*node).GetRebalancing) {
 		return text + "; this continues an interrupted rebalance"
 	}
-	if p.plan == nil && moves <= p.worth(f) && !p.applied {
-		text += "; a rebalance starts above " + counted(p.worth(f), "move")
+	if p.run == nil && moves <= p.moveThreshold(f) && !p.requested {
+		text += "; a rebalance starts above " + counted(p.moveThreshold(f), "move")
 	}
 	return text
 }

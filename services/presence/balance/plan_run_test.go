@@ -9,7 +9,7 @@ import (
 func TestOutcomeCountsTheRemainingConnections(t *testing.T) {
 	for left, want := range map[int]string{1: "balanced except for 1 connection", 2: "balanced except for 2 connections"} {
 		p := New(Default(), "p1")
-		p.plan = &planRun{moved: 100}
+		p.run = &planRun{moved: 100}
 		f := newFleet(Sample{Edges: newWorld(1, 1000+left, 1000-left).edges}, p.pressure.factor)
 		f.pools[0].planMoves(0)
 		if got := p.outcome(f, []*fleetv1.Gate{{Name: GateWeights}}); got != want {

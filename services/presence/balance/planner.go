@@ -41,18 +41,18 @@ type Planner struct {
 	settings Settings
 	self     string
 
-	members  membership
-	silence  silence
-	flow     flow
-	pressure pressure
-	progress progress
-	canary   canary
-	lowSince lowWeights
-	applied  bool              // an operator requested a run even if it has few moves
-	decided  bool              // the planner has returned hints
-	plan     *planRun          // nil between two runs
-	history  []*fleetv1.Record // latest last
-	absences []absence         // of the latest runs, the latest last
+	members   membership
+	silence   silence
+	flow      flow
+	pressure  pressure
+	progress  progress
+	canary    canary
+	lowSince  lowWeights
+	requested bool              // an operator requested a run even if it has few moves
+	decided   bool              // the planner has returned hints
+	run       *planRun          // nil between two runs
+	history   []*fleetv1.Record // latest last
+	absences  []absence         // of the latest runs, the latest last
 }
 
 // New returns a planner for the instance with the given id. Settings must be valid.
@@ -64,7 +64,7 @@ func New(settings Settings, self string) *Planner {
 func (p *Planner) Configure(settings Settings) { p.settings = settings }
 
 // Apply starts a run in the next step, even if it has few moves, or if earlier moves had no effect.
-func (p *Planner) Apply() { p.applied, p.progress = true, progress{} }
+func (p *Planner) Apply() { p.requested, p.progress = true, progress{} }
 
 // Step processes a sample. Call it every [StepInterval]. A new planner returns no hints
 // until the set of edges has been the same in several samples, because some edges may not
@@ -75,21 +75,21 @@ func (p *Planner) Step(s Sample) Decision {
 
 	p.silence.step(s)
 	p.flow.step(s.At, slices.Concat(s.Edges, p.silence.edges), p.settings.ReconnectWait)
-	p.pressure.step(s.Edges, p.plan != nil, p.settings)
+	p.pressure.step(s.Edges, p.run != nil, p.settings)
 
 	f := newFleet(s, p.pressure.factor)
-	f.trial = p.canary.moving
+	f.canaryMoves = p.canary.moving
 	p.members.step(f, s, p.settings)
 	p.flow.confirm(f.nodes)
 
-	p.plan.mark(f)
+	p.run.mark(f)
 	for _, pool := range f.pools {
 		pool.planMoves(p.flow.away(pool))
 		p.canary.limit(pool)
 	}
 	p.account(f)
 	p.judgeMoves(f, s.Overrides.GetSeq())
-	p.slow(f)
+	p.limitUnweighted(f)
 
 	p.begin(f)
 	p.setWeights(f)
@@ -99,7 +99,7 @@ func (p *Planner) Step(s Sample) Decision {
 	p.end(f, gates)
 
 	p.explain(f)
-	p.plan.note(f)
+	p.run.note(f)
 	status := p.status(f, stored, gates)
 	if !p.decided && !p.members.known(f) {
 		return Decision{Status: status}
@@ -109,8 +109,8 @@ func (p *Planner) Step(s Sample) Decision {
 	return Decision{Hints: p.hints(f, len(gates) == 0), Status: status}
 }
 
-// worth returns the number of moves above which a run starts.
-func (p *Planner) worth(f *fleet) int {
+// moveThreshold returns the number of moves above which a run starts.
+func (p *Planner) moveThreshold(f *fleet) int {
 	total := 0
 	for _, n := range f.nodes {
 		total += n.count
@@ -118,10 +118,10 @@ func (p *Planner) worth(f *fleet) int {
 	return max(p.settings.MinMoves, int(p.settings.MinMoveShare*float64(total)))
 }
 
-// slow reduces the moves if load balancers ignore the weights, or if nothing shows that
+// limitUnweighted reduces the moves if load balancers ignore the weights, or if nothing shows that
 // they follow them. Moved clients then reconnect to any edge, so only large surpluses are
 // worth moving.
-func (p *Planner) slow(f *fleet) {
+func (p *Planner) limitUnweighted(f *fleet) {
 	if !p.weightsIgnored(f) {
 		return
 	}
@@ -150,15 +150,15 @@ func (p *Planner) weightsIgnored(f *fleet) bool {
 
 // setWeights computes the weights for load balancers.
 func (p *Planner) setWeights(f *fleet) {
-	rolling := p.rolling(f)
+	recentDrain := p.recentDrain(f)
 	for _, pool := range f.pools {
 		switch {
 		case f.paused:
 			pool.spread()
-		case rolling:
+		case recentDrain:
 			pool.setDrainWeights()
-		case p.plan != nil && movesOf(pool.nodes)+pool.away > 0:
-			pool.setWeights(0, trickle)
+		case p.run != nil && movesOf(pool.nodes)+pool.away > 0:
+			pool.weighByDeficit(0, trickle)
 		default:
 			pool.spread()
 		}
@@ -170,22 +170,22 @@ func (p *Planner) setWeights(f *fleet) {
 func (p *Planner) measureResponse(f *fleet) {
 	for _, pool := range f.pools {
 		if pool.weightsPending(p.settings.WeightWait) == nil {
-			p.flow.respond(pool)
+			p.flow.measure(pool)
 		}
 	}
 }
 
-// hints returns the hint of each edge. If no gate is closed, edges with a surplus move
-// it.
+// hints returns the hint of each edge. open means that no gate is closed, so edges with a surplus may move it during a
+// run.
 func (p *Planner) hints(f *fleet, open bool) map[string]*meshv1.Hint {
 	hints := make(map[string]*meshv1.Hint, len(f.nodes))
 	moves := movesOf(f.nodes)
 	for _, n := range f.nodes {
 		h := &meshv1.Hint{Weight: uint32(max(n.weight, floor)), MovedUntil: n.GetMoved(), Reason: n.reason} //nolint:gosec // at most ceiling
-		h.Rebalancing = new(p.plan != nil)
-		if open && p.plan != nil && n.moves > 0 {
+		h.Rebalancing = new(p.run != nil)
+		if open && p.run != nil && n.moves > 0 {
 			h.MovedUntil += uint64(n.moves)
-			h.Rate = p.plan.rate * float64(n.moves) / float64(moves)
+			h.Rate = p.run.rate * float64(n.moves) / float64(moves)
 		}
 		hints[n.GetId()] = h
 	}
@@ -238,7 +238,7 @@ func (p *Planner) explain(f *fleet) {
 			n.reason = fmt.Sprintf("%d above its share of %d", n.count-n.target, n.target)
 		case n.takes && n.weight > neutral && n.deficit() > 0:
 			n.reason = fmt.Sprintf("%d below its share of %d", n.deficit(), n.target)
-		case n.old && p.rolling(f):
+		case n.old && p.recentDrain(f):
 			n.reason = n.release().String() + " is being replaced"
 		default:
 			n.reason = "balanced"
@@ -261,11 +261,11 @@ func (p *Planner) status(f *fleet, overrides *fleetv1.Overrides, gates []*fleetv
 	moves := movesOf(f.nodes)
 	plan := &fleetv1.Plan{
 		Shares: shares(f), Moves: uint64(max(moves, 0)), Rate: p.rate(f, moves),
-		Needed:  moves > 0 && (p.plan != nil || p.needed(f)),
+		Needed:  moves > 0 && (p.run != nil || p.needed(f)),
 		Trigger: p.trigger(f), Reason: p.because(f, moves),
 	}
-	if p.plan != nil {
-		plan.Rate = p.plan.rate
+	if p.run != nil {
+		plan.Rate = p.run.rate
 	}
 	if moves > 0 {
 		plan.DurationMs = uint64(1000 * float64(moves) / plan.GetRate())
@@ -276,8 +276,8 @@ func (p *Planner) status(f *fleet, overrides *fleetv1.Overrides, gates []*fleetv
 		Gates: gates, Overrides: overrides, Warnings: p.warnings(f), Canary: p.canary.status(),
 	}
 	status.StayedAway, status.RecentMoves = p.stayedAway(f.at)
-	if p.plan != nil {
-		status.Current = p.plan.record()
+	if p.run != nil {
+		status.Current = p.run.record()
 	}
 	if n := len(p.history); n > 0 {
 		status.Last = p.history[n-1]
@@ -294,11 +294,11 @@ func (p *Planner) phase(f *fleet, gates []*fleetv1.Gate) fleetv1.Phase {
 	switch {
 	case f.paused:
 		return fleetv1.Phase_PHASE_PAUSED
-	case f.draining(), p.plan == nil && slices.ContainsFunc(f.nodes, (*node).drains):
+	case f.draining(), p.run == nil && slices.ContainsFunc(f.nodes, (*node).drains):
 		return fleetv1.Phase_PHASE_DRAINING
-	case p.plan == nil && !p.needed(f):
+	case p.run == nil && !p.needed(f):
 		return fleetv1.Phase_PHASE_BALANCED
-	case closed(GateMembership, GateDrain, GateReturn, GatePlanner) || p.plan == nil:
+	case closed(GateMembership, GateDrain, GateReturn, GatePlanner) || p.run == nil:
 		return fleetv1.Phase_PHASE_WAITING
 	case closed(GateWeights):
 		return fleetv1.Phase_PHASE_WEIGHTING
@@ -318,12 +318,12 @@ func (p *Planner) warnings(f *fleet) []string {
 	case p.flow.effect == ignored:
 		warnings = append(warnings, fmt.Sprintf("load balancers ignore the weights: %.0f%% of the new clients connected to edges with a high weight, expected were %.0f%%; "+
 			"connections move slowly, until edges are %.0f%% above their targets", 100*p.flow.measured, 100*p.flow.wanted, 100*unweightedExcess))
-	case p.flow.effect == unknown && totalDeficit(serving) > p.worth(f) && !f.polled():
+	case p.flow.effect == unknown && totalDeficit(serving) > p.moveThreshold(f) && !f.polled():
 		warnings = append(warnings, "no load balancer reads the weights of the edges, so moved clients may reconnect to any edge; enable agent-check in HAProxy, or endpoint discovery in Envoy")
 	}
 
-	if p.plan != nil && p.plan.late() {
-		warnings = append(warnings, fmt.Sprintf("rebalance %d takes much longer than predicted: many clients have pending requests, or clients connect and disconnect often", p.plan.number))
+	if p.run != nil && p.run.late() {
+		warnings = append(warnings, fmt.Sprintf("rebalance %d takes much longer than predicted: many clients have pending requests, or clients connect and disconnect often", p.run.number))
 	}
 	if p.pressure.all {
 		warnings = append(warnings, "all edges have a high CPU or memory usage, so moving connections does not help; add edges")

@@ -33,7 +33,7 @@ func (p *Planner) judgeMoves(f *fleet, overrides uint64) {
 	needed := movesOf(f.nodes) + f.away()
 	situation := fmt.Sprint(p.members.edges, overrides)
 
-	if p.plan != nil {
+	if p.run != nil {
 		g.active = f.at
 	}
 	idle := f.at.Sub(g.active) > p.settings.ReconnectWait
@@ -58,9 +58,9 @@ func (p *Planner) judgeMoves(f *fleet, overrides uint64) {
 	gainedLittle := float64(r.needed-needed) < leastGain*float64(settled)
 	cameBack := float64(r.returned) >= backShare*float64(settled)
 	useless := gainedLittle && cameBack
-	if useless && (needed > p.worth(f) || f.emptying()) {
+	if useless && (needed > p.moveThreshold(f) || f.emptying()) {
 		g.stalled = fmt.Sprintf("moved clients return to the same edges: %d moves changed nothing", settled)
-		p.applied = false
+		p.requested = false
 	}
 
 	g.round = round{}

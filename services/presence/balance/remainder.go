@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// leavesSurplus reports whether [Planner.slow] leaves connections where they are although their edge is above its
+// leavesSurplus reports whether [Planner.limitUnweighted] leaves connections on an edge that is above its
 // target. The fleet is then not balanced, even if there are no moves.
 func (p *Planner) leavesSurplus(f *fleet) bool {
-	return p.weightsIgnored(f) && slices.ContainsFunc(f.serving(), func(n *node) bool { return n.gives && !n.close() })
+	hasSurplus := func(n *node) bool { return n.gives && !n.nearTarget() }
+	return p.weightsIgnored(f) && slices.ContainsFunc(f.serving(), hasSurplus)
 }
 
 // extremes describes the emptiest and the fullest edge. Without weights, the planner limits only the surplus of each

@@ -40,10 +40,10 @@ func TestOutcomeBlamesOnlyClientsThatStayAway(t *testing.T) {
 		"two stay away":      {[]report{{4, 2}, {4, 4}}, blamed},
 	} {
 		w := newWorld(1, 1000, 0)
-		for w.planner.plan == nil {
+		for w.planner.run == nil {
 			w.tick()
 		}
-		run, full, added := w.planner.plan, w.edges[0], w.edges[1]
+		run, full, added := w.planner.run, w.edges[0], w.edges[1]
 		run.predicted = 7
 		for _, r := range append(test.reports, make([]report, Default().ReconnectWait/StepInterval+3)...) {
 			full.Moved, full.Connections = full.GetMoved()+r.moved, full.GetConnections()-r.moved

@@ -39,11 +39,11 @@ func (p *pool) spread() {
 // minTop is the minimum for the largest weight of a pool.
 const minTop = 50
 
-// setWeights sets the weights in proportion to the deficits, so that new clients connect to
+// weighByDeficit sets the weights in proportion to the deficits, so that new clients connect to
 // edges with a deficit. Small changes are skipped, because connections must not move for
-// a while after each change. Edges whose deficit is below minimum times the largest
-// deficit get the lowest weight. enough is the weight of edges that this run has filled.
-func (p *pool) setWeights(minimum float64, enough int) {
+// a while after each change. Edges whose deficit is below minShare times the largest
+// deficit get the lowest weight. filledWeight is the weight of edges that this run has filled.
+func (p *pool) weighByDeficit(minShare float64, filledWeight int) {
 	largest := 0
 	for _, n := range p.nodes {
 		if n.takes {
@@ -59,10 +59,10 @@ func (p *pool) setWeights(minimum float64, enough int) {
 		n.weight = floor
 		switch share := float64(n.deficit()) / float64(largest); {
 		case !n.takes:
-		case n.deficit() > 0 && share >= minimum:
+		case n.deficit() > 0 && share >= minShare:
 			n.weight = max(int(math.Round(share*ceiling)), trickle)
-		case n.filling && n.close():
-			n.weight = enough
+		case n.filling && n.nearTarget():
+			n.weight = filledWeight
 		}
 	}
 
@@ -107,8 +107,9 @@ func (p *pool) weightsPending(wait time.Duration) (late *node) {
 // lowWeights has the time since which the hints have given a whole group the minimum weight, by group.
 type lowWeights map[string]time.Time
 
-// trustSourceWeights ends the wait for the weights of a group that a rollout empties. An edge of that group starts with
-// the minimum weight, but looks as if it had just received it. One that keeps restarting would stop all moves.
+// trustSourceWeights sets sourceIsLow once the whole group that a rollout empties has had the minimum weight for long
+// enough. Moves then no longer wait for the weights of its single edges. A restarted edge of that group starts with the
+// minimum weight, but reports that weight as new, so one that keeps restarting would otherwise stop all moves.
 func (p *Planner) trustSourceWeights(f *fleet) {
 	low := lowWeights{}
 	for _, n := range f.nodes {
@@ -124,13 +125,14 @@ func (p *Planner) trustSourceWeights(f *fleet) {
 
 	for _, pool := range f.pools {
 		since, isLow := low[pool.from]
-		pool.sourceIsLow = pool.handing && isLow && f.at.Sub(since) >= p.settings.WeightWait+lateReturn
+		pool.sourceIsLow = pool.inRollout && isLow && f.at.Sub(since) >= p.settings.WeightWait+lateReturn
 		pool.finishFirst(p.settings.WeightWait)
 	}
 }
 
-// finishFirst lets the last few clients of the source move while the target waits for its own weights. If visitors come
-// and go, one of its edges after the other gets the minimum weight, and that wait does not end.
+// finishFirst lets the last few clients of a rollout's source move without waiting for the weights of the other group,
+// and postpones the moves within that group. If clients come and go, one of its edges after the other gets the minimum
+// weight, so the wait for load balancers might never end.
 func (p *pool) finishFirst(wait time.Duration) {
 	targets := slices.DeleteFunc(slices.Clone(p.nodes), func(n *node) bool { return n.GetGroup() == p.from })
 	left := movesOf(p.nodes) - movesOf(targets)
@@ -160,7 +162,7 @@ func (p *pool) setDrainWeights() {
 			n.takes = n.serving
 		}
 	}
-	p.setWeights(minor, floor)
+	p.weighByDeficit(minor, floor)
 }
 
 const (

@@ -19,7 +19,8 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 		return
 	}
 
-	// An edge whose reports keep breaking off must not delay the topics forever.
+	// In a takeover, each part of a report extends the wait of the unsynced topics, see [Store.receivesReports]. A
+	// repeated report does not, or an edge whose streams keep breaking would delay the topics forever.
 	if l.takeover && !e.complete && !e.repeats && continuesReport(c) {
 		l.heard = now
 	}
@@ -53,7 +54,7 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 		l.clean(t)
 		return
 	default:
-		if len(t.shares) == t.sites.shares {
+		if !t.hasLocalEdges() {
 			l.begin(t, now)
 		}
 		s = &share{edge: e}
@@ -163,7 +164,7 @@ func (l *Store) watch(t *topic, s *share, c *meshv1.TrackChange, now time.Time) 
 // instance owns the topic now. The remaining watchers get no updates until all edges have
 // the same view.
 func (l *Store) release(t *topic, s *share, now time.Time) {
-	s.round, s.watch = 0, 0 // before every value of Edge.released
+	s.round, s.watch = 0, 0 // Edge.released is at least 1, so the round 0 marks the share as released
 	done := l.continueRelease(t, s, now)
 	if done {
 		return
@@ -185,7 +186,7 @@ func (l *Store) continueRelease(t *topic, s *share, now time.Time) (done bool) {
 
 	l.leave(t, s)
 
-	if len(t.shares) == t.sites.shares { // also remove the held presences of moving clients
+	if !t.hasLocalEdges() { // also remove the held presences of moving clients
 		for _, r := range t.refs {
 			if r.edge == nil {
 				l.drop(t, r)

@@ -12,6 +12,16 @@
 // A presence whose key only its client vouches for is unverified. It is listed and counted
 // in its topic like any other, but [Store.Online] ignores it.
 //
+// A share is the part of one edge in one topic: its presences and its watch. The state of a
+// topic is its complete list, as opposed to a change.
+//
+// # Reports and rounds
+//
+// On each new stream, an edge sends a report of all its presences and watches. The streams of
+// an edge are numbered, and these numbers are called rounds. Each presence and each share has
+// the round in which it was last reported, so whatever has an earlier round after the report
+// has ended meanwhile.
+//
 // # Disconnected and draining edges
 //
 // When the stream of an edge breaks, its presences are kept for [ReturnTime], because the

@@ -116,7 +116,7 @@ func (l *Store) Online(keys []string, now time.Time) ([]string, error) {
 // each change, until Unsubscribe.
 func (l *Store) Subscribe(name string, sink Sink, now time.Time) *Subscription {
 	t := l.at(name)
-	if len(t.shares)+len(t.sinks) == t.sites.shares {
+	if !t.hasLocalEdges() && len(t.sinks) == 0 {
 		l.begin(t, now)
 	}
 

@@ -8,7 +8,7 @@ import (
 )
 
 // This file is about the presences of other sites. A site is an [Edge] without a stream. The
-// instance of the site that owns the topic controls its presences there.
+// writer of its presences in a topic is the instance of that site which has sent them last.
 
 // Sites sends the presences of this site to all other sites. Its methods must not block.
 type Sites interface {
@@ -33,9 +33,12 @@ type sites struct {
 	written bool // other sites have received the presences of this instance
 }
 
+// hasLocalEdges reports whether an edge of this site has a share in the topic.
+func (t *topic) hasLocalEdges() bool { return len(t.shares) > t.sites.shares }
+
 // used reports whether this site uses a topic.
 func (t *topic) used() bool {
-	return len(t.refs) > t.sites.entries || len(t.shares) > t.sites.shares || len(t.sinks) > 0
+	return len(t.refs) > t.sites.entries || t.hasLocalEdges() || len(t.sinks) > 0
 }
 
 // openSites requests the presences of other sites.
@@ -163,10 +166,10 @@ func (l *Store) FromSite(site, writer string, p *meshv1.SitePresences, now time.
 	l.changed(t, &d, now)
 }
 
-// Doubt replaces the writer of presences in a topic, unless another instance has written them.
-// An empty string selects all writers. The presences are removed with the new writer if no
-// instance writes them again.
-func (l *Store) Doubt(topic, writer, to string) {
+// Doubt marks the presences of other sites in a topic as possibly outdated, by replacing their writer with a
+// provisional one. It affects those of the given writer, or all if writer is "". [Store.RemoveWriter] later removes
+// them with the provisional writer, unless an instance has written the topic again.
+func (l *Store) Doubt(topic, writer, provisional string) {
 	t := l.topics[topic]
 	if t == nil {
 		return
@@ -175,7 +178,7 @@ func (l *Store) Doubt(topic, writer, to string) {
 	for e, s := range t.shares {
 		selected := writer == "" || s.writer == writer
 		if e.site && selected {
-			s.writer = to
+			s.writer = provisional
 		}
 	}
 }
@@ -183,7 +186,7 @@ func (l *Store) Doubt(topic, writer, to string) {
 // RemoveWriter removes the presences that an instance of another site has written last.
 func (l *Store) RemoveWriter(writer string, now time.Time) {
 	for site, e := range l.sites {
-		e.round++ // what the instance writes after a return stays
+		e.round++ // presences that arrive while the task runs get the new round, and so stay
 		round := e.round
 
 		l.tasks.Add(stepwise.Each(e.shares, func(t *topic, s *share) (done bool) {

@@ -70,7 +70,7 @@ type Store struct {
 	tasks    stepwise.Tasks
 	budget   stepwise.Budget // what is left of the step that [Store.Awake] has begun
 	agreed   bool            // all edges have reported everything under the same view
-	takeover bool            // until they have, a report may bring users whom other edges already show
+	takeover bool            // a takeover is in progress, see "Owner changes" in doc.go
 	differs  time.Time       // time when agreed became false
 	fresh    time.Time       // until then, some edges may not have attached yet
 	now      time.Time       // for the tasks that run
@@ -299,8 +299,9 @@ func (l *Store) agree(now time.Time) {
 		}
 	}
 
-	// One edge that attaches to a running instance is no takeover: the others show only those of its users that the
-	// store has. Two such edges may still show each other's.
+	// In a takeover, edges may show users that the store lacks, so an early state would make these users leave. One
+	// edge that attaches to a running instance is no takeover, because the others show only those of its users that the
+	// store has. Two such edges may still show each other's users.
 	l.takeover = !agreed && (l.takeover || now.Before(l.fresh) || reporting > 1)
 
 	if l.agreed && !agreed {

@@ -88,7 +88,7 @@ func (l *Store) add(t *topic, s *share, p *presencev1.Presence, unverified bool)
 	t.keys[p.GetKey()] = append(t.keys[p.GetKey()], r)
 	t.order.Add(p.GetKey())
 	if len(t.keys) == orderedKeys {
-		t.order.Range(maps.Keys(t.keys), "", "")
+		t.order.Range(maps.Keys(t.keys), "", "") // the first call builds the index; its result is not needed
 	}
 	t.arrivals.pushBack(ofTopic, r)
 	s.reported.pushBack(ofShare, r)
@@ -143,7 +143,7 @@ func (s *share) outdated(round uint64) bool {
 	return s.reported.first != nil && s.reported.first.round < round
 }
 
-// dropOf removes and returns these presences.
+// dropOf removes and returns the presences of s that were last reported before a round.
 func (l *Store) dropOf(t *topic, s *share, round uint64) (dropped []*entry) {
 	for s.outdated(round) {
 		dropped = append(dropped, s.reported.first)

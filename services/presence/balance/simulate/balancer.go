@@ -69,7 +69,7 @@ type balancer struct {
 	// State.
 	servers []*server
 	epoch   int // number of reloads
-	next    int // start of the search in leastLoaded
+	next    int // start of the search in lowestLoad
 }
 
 // meet adds an edge. The load balancer has already checked an edge that is ready.

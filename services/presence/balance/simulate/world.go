@@ -220,7 +220,7 @@ func (w *world) shed(e *edge, n int, careful bool, counter *int) {
 		w.release(c)
 		c.closes++
 		*counter++
-		if counter == &w.tally.moved {
+		if counter == &w.tally.moved { // an edge reports only its moves, not the closes of a drain or a crash
 			e.moved++
 		}
 		w.tally.closed(w.now, c)

@@ -83,6 +83,7 @@ func (s *Sender) Do(f func(c *census.Census, now time.Time)) {
 
 // Run creates and sends events until ctx ends.
 func (s *Sender) Run(ctx context.Context) error {
+	// With an empty view, the census owns no key, so it stores no events at edges while their streams end.
 	defer s.Do(func(c *census.Census, _ time.Time) { c.Adopt(ring.Ring{}) })
 
 	if s.deps.Alone {
@@ -201,6 +202,7 @@ func (s *Sender) deliver(ctx context.Context, router *caller, r census.Request) 
 func resultOf(err error) census.Result {
 	s := status.Convert(err)
 	timedOut := s.Code() == codes.DeadlineExceeded
+	// The router returns Internal if the backend has failed to process the request, as with the HTTP status 500.
 	unavailable := s.Code() != codes.Internal && !timedOut
 	result := census.Result{Acknowledged: err == nil, Unavailable: unavailable, TimedOut: timedOut}
 

@@ -144,6 +144,7 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, known choice.
 		EndedRollout: latest.GetEndedRollout(), Choice: latest.GetChoice(), Verdict: keptVerdict(req, latest),
 	}
 
+	// The methods of f change next. Those for a rollout also return which group is chosen afterwards.
 	chosen := choice.Stored(latest)
 	f := fleet{edges, known.MayRunUnheard, next}
 	var err error
@@ -161,7 +162,7 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, known choice.
 		err = f.undrain(c.Undrain)
 	case *fleetv1.OverrideRequest_Retire:
 		chosen, err = f.retire(c.Retire, latest, by.At)
-	default:
+	default: // the request has no change, so it must have a verdict on the rollout
 		err = admitVerdict(req.GetVerdict(), latest)
 	}
 	if err == nil {

@@ -23,7 +23,7 @@ func requested(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []
 		r.Canary = nil
 	}
 
-	// An abort stays one at a new rate, or a pause of rebalancing would stop it.
+	// A request that only changes the rate of an abort keeps it an abort. A pause of rebalancing stops other rollouts.
 	continuesAbort := latest.GetRollout().GetAbort() && sameGroups(r, latest.GetRollout()) && r.GetCanary() == nil
 	r.Abort = r.GetAbort() || continuesAbort
 	return r
@@ -50,7 +50,7 @@ func (f fleet) rollout(r *fleetv1.Rollout, latest *fleetv1.Overrides, now time.T
 	// A pause or a new rate must not change the groups, even if the waiting one has stopped meanwhile.
 	current := choice.Of(latest)
 	next, allowed := choice.Request(current, r, repeated || f.known(current.GetWaiting()), now)
-	if !allowed {
+	if !allowed { // r is an abort, which is the reverse of the rollout that the message names
 		return nil, refuse(r, latest, fmt.Sprintf("no rollout from %s to %s can be aborted", r.GetTo(), r.GetFrom()))
 	}
 
@@ -112,8 +112,8 @@ func sameGroups(a, b *fleetv1.Rollout) bool {
 	return a.GetFrom() == b.GetFrom() && a.GetTo() == b.GetTo()
 }
 
-// canAmend reports whether a change refers to the current rollout. It may also resume one that has ended at its target,
-// because a command still sees a rollout for a while after its source seems to have gone.
+// canAmend reports whether a pause or a resume refers to the current rollout. A resume may also refer to one that has
+// ended with its target chosen, because a command still sees a rollout for a while after its source seems to have gone.
 func canAmend(r *fleetv1.Rollout, latest *fleetv1.Overrides) bool {
 	ended := latest.GetEndedRollout()
 	hasArrived := sameGroups(r, ended.GetRollout()) && choice.Of(latest).GetChosen() == r.GetTo()
@@ -134,7 +134,8 @@ func refuse(r *fleetv1.Rollout, latest *fleetv1.Overrides, reason string) error 
 		reason, r.GetFrom(), r.GetTo())
 }
 
-// checkGroups returns an error if a rollout lacks the edges that it needs.
+// checkGroups returns an error if a rollout lacks the edges that it needs. repeated means that the previous rollout had
+// the same groups. The first two cases accept a rollout although edges may be missing.
 func (f fleet) checkGroups(r *fleetv1.Rollout, repeated bool) error {
 	targetServes := slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool {
 		return f.groupOf(e) == r.GetTo() && f.serves(e)

@@ -31,7 +31,8 @@ type running struct {
 	incarnation uint64
 }
 
-// events compares each sample with the previous one.
+// events compares each sample with the previous one, and lists the changes. The fields after began describe the
+// previous sample.
 type events struct {
 	list []*fleetv1.Event // the earliest first
 
@@ -39,9 +40,9 @@ type events struct {
 	fleet     map[string]running // by id
 	missing   map[string]uint64  // incarnations of the processes that are gone, while they have an event
 	overrides *fleetv1.Overrides
-	run       *fleetv1.Record
-	problems  map[key]bool // with the level trouble
-	troubled  bool         // by one of them, or by a vanished process
+	run       *fleetv1.Record // the rebalance run in progress, or nil
+	problems  map[key]bool    // those with the level trouble, except for vanished processes
+	troubled  bool            // any problem had the level trouble
 }
 
 func (e *events) step(s Sample, problems []*fleetv1.Problem, vanished map[string]bool) {
@@ -210,6 +211,7 @@ func rolloutChange(before, now *fleetv1.Rollout) string {
 	case canary != nil && canary.GetId() != choice.Canary(before).GetId():
 		return fmt.Sprintf("The %s started a canary of %s", name, choice.Share(canary))
 	case now.GetAbort() && !before.GetAbort():
+		// An abort is stored as the reverse rollout, so swapping its groups names the rollout that was aborted.
 		return fmt.Sprintf("The rollout from group %s to group %s was aborted", now.GetTo(), now.GetFrom())
 	case before.GetFrom() != now.GetFrom() || before.GetTo() != now.GetTo():
 		return "The " + name + " started"
@@ -231,6 +233,7 @@ func (e *events) runs(s Sample) {
 
 	before, now := e.run, s.Fleet.Status.GetCurrent()
 	e.run = now
+	// The start time identifies a run. It is also equal if neither sample has one.
 	if before.GetBegan().AsTime().Equal(now.GetBegan().AsTime()) {
 		return
 	}

@@ -67,8 +67,8 @@ func headline(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 	return h
 }
 
-// trouble names the most severe problems. It names at most two, because a third one rarely
-// changes what an operator checks first.
+// trouble is the headline for the problems of the highest level, which come first in o and may be mere notices. It
+// names at most two, because a third one rarely changes what an operator checks first.
 func trouble(o *fleetv1.Overview) *fleetv1.Headline {
 	worst := o.GetProblems()[0]
 	same := slices.DeleteFunc(slices.Clone(o.GetProblems()), func(p *fleetv1.Problem) bool {
@@ -113,7 +113,8 @@ func both(a, b string) string {
 	return a + ", and " + b
 }
 
-// title returns the first part of the text of a problem, which names the problem.
+// title returns the first part of the text of a problem, which names the problem. It relies on the usual form of these
+// texts: the problem, then details after ": " or ", so ", and then a remedy after "; check ".
 func title(p *fleetv1.Problem) string {
 	if role, ok := strings.CutPrefix(p.GetCheck(), doctor.Vanished); ok {
 		if role == "presence" {

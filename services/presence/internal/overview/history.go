@@ -12,11 +12,11 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-// Lengths of the two series. The second one has a value for every ten of the first one.
+// Each measurement is kept in two resolutions.
 const (
-	seconds = 600 // 10 minutes
-	tens    = 360 // 60 minutes
-	ratio   = 10
+	seconds = 600 // number of values for one second each, which cover 10 minutes
+	tens    = 360 // number of values for ten seconds each, which cover 60 minutes
+	ratio   = 10  // number of values of the first kind that are combined into one of the second
 )
 
 // maxLines is the maximum number of lines: three for each of 1,000 edges, and those of the
@@ -41,7 +41,8 @@ const (
 	lineSockets     = "rejected sockets"
 )
 
-// line contains the values of one measurement. Missing values are NaN.
+// line contains the values of one measurement, as for one line of a chart. Both arrays are rings: the Unix time t has
+// the index t%seconds in recent, and (t/ratio)%tens in hour. Missing values are NaN.
 type line struct {
 	recent [seconds]float32 // by second
 	hour   [tens]float32    // by ten seconds
@@ -92,7 +93,8 @@ func (l *line) combine(kind string, last, sampled int64) float32 {
 	}
 
 	switch kind {
-	case lineConnections: // of the same second for all edges, or the clients of one that has left would count twice
+	case lineConnections:
+		// All edges use the same second. Otherwise the clients of an edge that has left would count twice.
 		return l.recent[sampled%seconds]
 	case lineP99:
 		return slices.Max(known)
@@ -228,6 +230,7 @@ func (h *history) restore(t *fleetv1.Timeline) {
 	h.merge(t.GetRecent(), 1, func(l *line) []float32 { return l.recent[:] })
 }
 
+// merge copies the values of s into the empty slots of one ring of each line. interval is the seconds of one slot.
 func (h *history) merge(s *fleetv1.Series, interval int64, ring func(*line) []float32) {
 	end, now := s.GetEnd().AsTime().Unix()/interval, h.now/interval
 	add := func(kind, detail string, values []float32) {

@@ -14,8 +14,8 @@ import (
 	"github.com/skein-mesh/skein/services/presence/balance"
 )
 
-// attendance tells an edge that has stopped from one that only cannot reach this instance. The routers know the
-// difference, because every edge that serves is attached to them.
+// attendance distinguishes an edge that has stopped from one that only cannot reach this instance. The routers know the
+// difference, because every edge that serves is attached to them. [rollCall] requests their lists of edges.
 //
 // It does no I/O, and is not safe for concurrent use.
 type attendance struct {
@@ -60,7 +60,7 @@ func (a *attendance) fleet(edges []*fleetv1.Edge, now time.Time) choice.Fleet {
 		reports[e.GetId()] = true
 		grouped = grouped || e.GetGroup() != ""
 	}
-	if !grouped { // no list was requested
+	if !grouped { // rollCall requests no list then
 		return f
 	}
 

@@ -16,7 +16,8 @@ import (
 // valid id, so a command that another instance accepts at the same time wins.
 const noOperator = "-"
 
-// isVerdict reports whether a request only stores a verdict. It must not replace an operator's abort.
+// isVerdict reports whether a request only stores the verdict on a rollout. Such a change is stored under noOperator,
+// so that it cannot replace an abort that another instance accepts at the same time.
 func isVerdict(req *fleetv1.OverrideRequest) bool { return req.GetChange() == nil }
 
 // override applies a request of an operator, and returns the new overrides.
@@ -35,7 +36,8 @@ func (b *fleetState) override(req *fleetv1.OverrideRequest, author string) (*fle
 		by.Instance = noOperator
 	}
 
-	// A new version vouches for the groups of its rollout, so it must not inherit a doubtful one.
+	// setOverrides takes a new version as proof that both groups of its rollout exist. So the change starts from the
+	// overrides in effect, which lack a rollout whose group seems to have gone.
 	known := b.attendance.fleet(edges, now)
 	latest, _ := b.inEffect(known, now)
 	next, err := overrides.Next(req, latest, known, by)
@@ -153,7 +155,8 @@ func (b *fleetState) shownOverrides() *fleetv1.Overrides {
 // setOverrides stores overrides that were changed at the given time, and sends them to all edges
 // immediately. The caller holds mu.
 func (b *fleetState) setOverrides(o *fleetv1.Overrides, changed time.Time) {
-	// Only an operator vouches that the groups exist, so a verdict must not make the watch forget what it has seen.
+	// New overrides restart the watch of the rollout, which then assumes that both groups existed when they changed. A
+	// version that only adds a verdict does not prove that, so the watch then keeps what it has seen.
 	follows := o.GetSeq() == b.overrides.GetSeq()+1 && proto.Equal(o.GetRollout(), b.overrides.GetRollout())
 	onlyJudged := follows && o.GetInstance() == noOperator && o.GetVerdict() != nil
 	if !onlyJudged {

@@ -155,7 +155,7 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 	confirmation := time.NewTimer(confirmTimeout)
 	defer confirmation.Stop()
 	var converged <-chan time.Time
-	waited := false
+	timedOut := false
 	for {
 		edges, _, changed := s.fleetState.snapshot()
 		if latest := s.fleetState.latest(); choice.Compare(latest, given) > 0 {
@@ -167,13 +167,13 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 		}
 
 		kept := overrides.Kept(given, edges)
-		switch { // an edge that does not confirm only delays the response
-		case kept < len(edges) && !waited:
+		switch {
+		case kept < len(edges) && !timedOut: // wait for the other edges, but only until confirmTimeout
 		case kept == 0: // also if the last report has expired meanwhile
 			return nil, errNotKept
 		case len(s.peers.ready()) <= 1 || isVerdict(req):
 			return &fleetv1.OverrideResponse{Overrides: given}, nil
-		case converged == nil:
+		case converged == nil: // the edges have the overrides, so the wait for a concurrent change begins
 			converged = time.After(overrideConvergence)
 		}
 
@@ -181,7 +181,7 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 		case <-ctx.Done():
 			return nil, ending(context.Cause(ctx))
 		case <-confirmation.C:
-			waited = true
+			timedOut = true
 		case <-converged:
 			return &fleetv1.OverrideResponse{Overrides: given}, nil
 		case <-changed:

@@ -22,6 +22,8 @@ const (
 // restart. Edges that start after a gap only have the same name, and no operator has asked to move
 // clients to them or away from them. Uptimes reveal such a gap, so the edges need not know about it.
 //
+// To hear an edge is to receive its report. "Unseen" is what happened before this instance began to receive reports.
+//
 // It does no I/O, and is not safe for concurrent use.
 type rolloutWatch struct {
 	listening time.Time // since when reports arrive without an interruption
@@ -58,8 +60,8 @@ func (w *rolloutWatch) begin(r *fleetv1.Rollout, at time.Time) {
 	}
 }
 
-// changedAt returns when overrides that an edge has just reported were changed. It relies on the
-// clock of another instance only if this one was not listening at that time.
+// changedAt returns when overrides that an edge has just reported were changed. An instance that has been receiving
+// reports learns of a change at once, so that is now. Only otherwise does it rely on the clock of another instance.
 func (w *rolloutWatch) changedAt(o *fleetv1.Overrides, now time.Time) time.Time {
 	changed := o.GetChanged().AsTime()
 	if now.Sub(w.listening) > allHeard || changed.After(now) {
@@ -111,7 +113,8 @@ func (w *rolloutWatch) judge(f choice.Fleet, now time.Time) (group string, certa
 		w.goneSince = now
 	}
 
-	// The end also says whether the source takes its clients back, which only an instance that hears it can tell.
+	// The end of a rollout also decides whether the source gets the new clients again. So an instance that cannot hear
+	// the source must not end it.
 	sourceIsUnheard := w.source().mayRunUnheard(f) && !w.sourceReady(f, now)
 	return w.groups[gone].name, now.Sub(w.goneSince) >= allHeard && !sourceIsUnheard
 }
@@ -128,12 +131,14 @@ func (w *rolloutWatch) sourceReady(f choice.Fleet, now time.Time) bool {
 	return ready && !w.hasGone(source, f, now)
 }
 
-// sourceMayBeReady also counts a source that this instance cannot hear, so that a group which has gone and returned
-// does not get its clients in the meantime.
+// sourceMayBeReady is like sourceReady, but also counts a source that may run without reporting here. Otherwise a
+// target that has gone and returned would get the clients until this instance hears the source again.
 func (w *rolloutWatch) sourceMayBeReady(f choice.Fleet, now time.Time) bool {
 	return w.sourceReady(f, now) || w.source().mayRunUnheard(f)
 }
 
+// hasGone reports whether a group has ended. That is so if only edges that started after a gap have its name, if all
+// its members have drained and no longer report, or if it has been absent for too long.
 func (w *rolloutWatch) hasGone(g *watchedGroup, f choice.Fleet, now time.Time) bool {
 	edges := f.Edges
 	continued := slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return g.continuedBy(e, now) })
@@ -153,7 +158,8 @@ func (w *rolloutWatch) hasGone(g *watchedGroup, f choice.Fleet, now time.Time) b
 // was listening. Only the clients show that: a group that had stopped has lost them to the other one.
 // Later reports do not count, because their clients follow the weights that this answer has caused.
 func (w *rolloutWatch) restartedUnseen(g *watchedGroup, edges []*fleetv1.Edge, now time.Time) bool {
-	// The reports also pause while no edge runs at all. That hides nothing from an instance that has seen the group end.
+	// w.listening also begins anew after a time without any edge. An instance that has seen the group drain has missed
+	// nothing in that time.
 	if g.drained {
 		return false
 	}

@@ -224,7 +224,7 @@ func (s *Service) endLeases(ctx context.Context) error {
 	for {
 		next, changed := s.fleetState.expire(time.Now())
 		var lease <-chan time.Time
-		if !next.IsZero() { // later reports expire later
+		if !next.IsZero() { // no new report can expire before next, so changes need not wake this loop
 			lease = time.After(time.Until(next))
 			changed = nil
 		}

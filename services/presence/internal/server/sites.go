@@ -25,6 +25,9 @@ const (
 
 // sites exchanges the presences of this site with those of other sites. It implements
 // [store.Sites] and [bridge.Receiver].
+//
+// The store labels the presences of another site with their writer, the instance that has sent them. Each message of a
+// writer extends its lease, and its presences are removed when that lease ends.
 type sites struct {
 	bridge *bridge.Bridge
 	store  *presenceStore
@@ -55,7 +58,7 @@ func (s *sites) Open(topic string) {
 	s.mu.Unlock()
 
 	receives := s.bridge.Receives(group)
-	if receives { // otherwise Subscribed follows
+	if receives { // otherwise the bridge calls Subscribed later, which sends the request
 		s.request(topic)
 	}
 }
@@ -109,7 +112,8 @@ func (s *sites) extend(writer string) {
 	s.leases[writer] = time.Now().Add(siteLease)
 }
 
-// provisionalWriter returns a writer for presences that must be written again soon.
+// provisionalWriter returns an invented writer for presences that may be outdated. No message extends its lease, so
+// they are removed after siteLease, unless a real writer has sent the topic again.
 func (s *sites) provisionalWriter(now time.Time) string {
 	writer := "doubtful since " + strconv.FormatInt(now.Unix(), 10)
 	s.extend(writer)

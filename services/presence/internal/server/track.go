@@ -30,8 +30,8 @@ var (
 type edgeMessage struct {
 	// update has changes of a presence list.
 	update *meshv1.TrackUpdate
-	// last is the latest event that the backend got about a user or a topic, such as user.online. The edge stores it,
-	// because presence has no disk, and the next instance must not send that event again.
+	// last is the latest event about a user or a topic, such as user.online, and whether the backend has it. The edge
+	// stores it, because presence has no disk, and the next instance must not create that event again.
 	last *meshv1.Occupancy
 	// taken acknowledges the edge's requests up to this number.
 	taken uint64
@@ -93,8 +93,8 @@ type edgePort struct {
 	kick   context.CancelCauseFunc
 	out    *queue.Queue[edgeMessage]
 
-	states   atomic.Int64 // reserved states in out
-	reserves bool         // for the current state; guarded by the mutex of the store
+	states   atomic.Int64 // the number of states in out that do not count towards its limit
+	reserves bool         // the state that is being sent is one of them; guarded by the mutex of the store
 
 	// mu guards the fields below. It is locked before the mutex of the store.
 	mu   sync.Mutex
@@ -102,8 +102,10 @@ type edgePort struct {
 	over bool        // the stream has ended, but its receiver may still run
 }
 
-// Send implements [store.Port]. A new stream or owner sends the states of all topics, and a stream that ended for that
-// reason would only begin again. So the queue has room for one state of each topic, besides its limit.
+// Send implements [store.Port]. A state is the whole list of a topic, in updates from a Reset to a Complete.
+//
+// A new stream or owner sends the states of all topics. If they overflowed the queue, the stream would end, and the
+// next one would overflow too. So the queue has room for one state of each topic, besides its limit.
 func (p *edgePort) Send(u *meshv1.TrackUpdate) {
 	if u.GetReset_() && p.states.Load() < int64(p.edge.Topics()) {
 		p.states.Add(1)

@@ -5,6 +5,14 @@
 // Edges report whether they have a client for a key. An event is due when their reports differ
 // from the last event of the key. The edges also store this last event, so a new owner continues
 // where the previous one stopped: a restart causes no event, and loses no change.
+//
+// The comments use these terms:
+//
+//   - A key is a user or a topic, and a share is what one edge has reported and stores about it.
+//   - A visit is a time in which a key has a client. It causes events even if it ends before the next tick.
+//   - In a registration, an edge reports all its keys anew. A round is the number of a registration.
+//   - A keeper is a connected edge that can store the last event of a key, even without a client for it.
+//   - A step is a limited amount of work, see package stepwise. [Census.Step] is named after a message instead.
 package census
 
 import (
@@ -147,6 +155,7 @@ func (c *Census) Step(port Port, step *meshv1.TrackStep, now time.Time) {
 	}
 }
 
+// report records what an edge reports about one key.
 func (c *Census) report(e *edge, m *meshv1.Occupancy, now time.Time) {
 	key, last := occupancy.Decode(m)
 	k := c.keys[key]
@@ -160,7 +169,7 @@ func (c *Census) report(e *edge, m *meshv1.Occupancy, now time.Time) {
 	}
 
 	c.changed[k] = struct{}{}
-	if last.Replaces(k.last) { // of another owner
+	if last.Replaces(k.last) { // the edge has stored a later event, which another owner has created
 		k.last = last
 		c.queue.remove(k)
 		if !last.Delivered {
@@ -178,7 +187,9 @@ func (c *Census) report(e *edge, m *meshv1.Occupancy, now time.Time) {
 	if s.present {
 		k.store(s, k.last) // not only at the next tick, because the previous edge of the client may be stopping
 	} else if e.registered {
-		s.stored = occupancy.Last{Time: -1} // unknown: a request to delete the event may have crossed this report
+		// A request to delete the stored event may have crossed this report, so it is unknown what the edge has. No
+		// event has this time, so the next call of store sends its message in any case.
+		s.stored = occupancy.Last{Time: -1}
 	}
 }
 

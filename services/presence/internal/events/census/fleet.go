@@ -19,7 +19,7 @@ const (
 	// relayTime is how long the events of an edge that has ended may need from their previous
 	// owner, through another edge, to this instance.
 	relayTime = 500 * time.Millisecond
-	// minLossTime is the minimum grace time for an edge, which reconnects within a second.
+	// minLossTime is the minimum time until an edge without a stream expires. A running edge reconnects in a second.
 	minLossTime = 1500 * time.Millisecond
 )
 
@@ -91,7 +91,7 @@ func (f *fleet) attach(hello *meshv1.TrackHello, port Port) {
 		f.edges[e.id] = e
 	}
 
-	if e.port == nil && hello.EventsGraceMs != nil {
+	if e.port == nil && hello.EventsGraceMs != nil { // only an edge that has events sets this field
 		f.keepers = append(f.keepers, e)
 	}
 	delete(f.streams, e.port)
@@ -124,9 +124,11 @@ func (f *fleet) remove(e *edge) {
 	}
 }
 
+// list records the edges that a router has. Events wait up to attachTime for a listed edge without a stream, counted
+// from when it was first listed or last had a stream.
 func (f *fleet) list(ids []string, now time.Time) {
 	before := f.listed
-	if before != nil && now.Sub(f.listedAt) > listTime {
+	if before != nil && now.Sub(f.listedAt) > listTime { // this is the first list after an outage
 		before, f.recovered = nil, now
 	}
 
@@ -181,7 +183,8 @@ func (f *fleet) complete(now time.Time) error {
 	return nil
 }
 
-// expire removes and returns the edges that a router has missed for their grace time.
+// expire removes and returns the edges that have had no stream for their grace time, and that the latest list of a
+// router lacks too.
 func (f *fleet) expire(now time.Time) (lost []*edge) {
 	for e := range f.detached {
 		if f.listedAt.After(e.alive) && now.Sub(e.alive) >= max(e.grace, minLossTime) {

@@ -28,10 +28,10 @@ const (
 	outagePause   = time.Second
 	maxKeyPause   = 5 * time.Second
 	maxRetryAfter = 5 * time.Minute
-	quickFailures = 16 // in a row without a pause, which is enough to find a few failing events
-	quickOutages  = 4  // the same if the backend seems to be down
-	hangTimeouts  = 2  // of new events in a row, which show that the whole backend hangs
-	hopefulTries  = 5  // failures of a single event during which it precedes those that failed more often
+	quickFailures = 16 // so many requests may fail in a row without a pause, which is enough to find a few bad events
+	quickOutages  = 4  // the same limit if the backend seems to be down
+	hangTimeouts  = 2  // so many timeouts of fresh events in a row show that the whole backend hangs
+	hopefulTries  = 5  // until an event has failed alone so often, it returns to the front of its stage
 )
 
 // Event is a change of a user or a topic.
@@ -174,7 +174,7 @@ func (q *queue) take(s *stage, owned func(occupancy.Key) bool, now time.Time) (e
 			continue
 		}
 
-		limit = min(limit, cmp.Or(int(k.limit), limit))
+		limit = min(limit, cmp.Or(int(k.limit), limit)) // a key can demand a smaller request, see reject
 		if len(events) < limit {
 			q.sending[k.key] = struct{}{}
 			events = append(events, k.pending[0])
@@ -207,6 +207,8 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 		q.timeouts++
 	}
 
+	// Smaller requests narrow down the event that fails. If the stage suspect is empty, the keys of this request may
+	// be its first ones, so this request also decides its size.
 	s.batch = max(len(r.Events)/4, 1)
 	if r.stage == fresh {
 		s.batch = max(len(r.Events)/2, minFreshBatch)
@@ -227,10 +229,10 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 		s.pause(now.Add(shortPause))
 	}
 
-	// A backend that accepts other events asks for a pause only because of this one.
-	own := failedAlone && q.streak == 0
+	// RetryAfter pauses all stages, unless the backend accepts other events, and so means only this one.
+	onlyThisStage := failedAlone && q.streak == 0
 	for i := range q.stages {
-		if !own || i == r.stage {
+		if !onlyThisStage || i == r.stage {
 			q.stages[i].pause(now.Add(min(result.RetryAfter, maxRetryAfter)))
 		}
 	}
@@ -257,7 +259,8 @@ func (s *stage) pause(until time.Time) {
 // reject moves a key after a request with its event has failed.
 func (q *queue) reject(k *entry, r Request, result Result, now time.Time) {
 	k.limit = 0
-	if len(r.Events) > 1 && now.Sub(r.began) >= slowTime { // each round costs a timeout, so there must be few
+	// If a request fails slowly, each step of the search for the bad event may cost a timeout, so it shrinks faster.
+	if len(r.Events) > 1 && now.Sub(r.began) >= slowTime {
 		k.limit = int16(max(len(r.Events)/16, 1)) //nolint:gosec // less than maxBatch
 	}
 
@@ -277,8 +280,9 @@ func (q *queue) reject(k *entry, r Request, result Result, now time.Time) {
 // stageAfter returns the stage of an event that has failed in a request of its own. A first timeout may be a lost
 // response, which is no reason to wait behind slow events. Neither is a timeout while the whole backend hung.
 func (q *queue) stageAfter(r Request, result Result) uint8 {
-	waits := r.stage < failing && q.stages[overdue].keys.Len() > 0
-	if !result.TimedOut || waits || r.began.Before(q.recovered) {
+	firstAlone := r.stage < failing // the event has not failed in a request of its own before
+	wouldWait := firstAlone && q.stages[overdue].keys.Len() > 0
+	if !result.TimedOut || wouldWait || r.began.Before(q.recovered) {
 		return failing
 	}
 	return overdue
