@@ -49,9 +49,10 @@ const (
 // invalidateLeftovers ends the cursors of the topics that are about to get a history. The store may
 // have one from an earlier configuration, which lacks the messages since then.
 //
-// An owner with other rules may use such a history already. So may one that has just reloaded, and
-// the histories of other owners are therefore only ended if these still have the old rules later.
-// The rules of other sites, which may share the store, are unknown.
+// A history that its owner already uses with the new rules must not end. The first pass therefore ends only those of
+// this router's own topics. Another owner may have reloaded before its rules have arrived here, so a second pass after
+// rulesTime ends the histories of the owners that still have the old rules. In a fleet with sites, nothing is ended,
+// because other sites may share the store, and their rules are unknown.
 func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) error {
 	current := r.topics()
 	store := r.deps.store
@@ -86,8 +87,8 @@ func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) e
 	return nil
 }
 
-// invalidateRemoved ends the cursors of the topics that have just lost their history. A router that gets
-// it back by a restart would continue them.
+// invalidateRemoved ends the cursors of the topics that have just lost their history. Otherwise a router that
+// restarts with that history would continue these cursors, although the messages in between were not stored.
 func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 	current := r.topics()
 	store := r.deps.store
@@ -98,9 +99,9 @@ func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
 	defer cancel()
 	removed := func(topic string) bool { return before.History(topic) != nil && current.History(topic) == nil }
-	// The last appends would issue cursors after the gap.
+	// Appends that are still running must end first, or they would issue valid cursors after the invalidation.
 	for r.exchange.Histories.Appends(removed) {
-		if !wait.Sleep(ctx, step) {
+		if !wait.Sleep(ctx, pollInterval) {
 			break
 		}
 	}
@@ -133,7 +134,7 @@ func (r *Router) awaitHistories(ctx context.Context) {
 		}
 
 		nothingToHandOver := s.Histories == 0 || s.Routers == 0
-		if nothingToHandOver || !wait.Sleep(ctx, step) {
+		if nothingToHandOver || !wait.Sleep(ctx, pollInterval) {
 			return
 		}
 	}

@@ -20,14 +20,15 @@ import (
 
 // Timeouts for joining and leaving.
 const (
-	JoinTime  = 3 * time.Second // joining: until edges and routers are connected
-	LeaveTime = 5 * time.Second // leaving: until edges and routers use the new owners
-	knowTime  = time.Second     // leaving: until the exchange has the new state
-	gossip    = 2 * time.Second // leaving: until the fleet has received the change
-	step      = 20 * time.Millisecond
+	JoinTime   = 3 * time.Second // joining: until edges and routers are connected
+	LeaveTime  = 5 * time.Second // leaving: until edges and routers use the new owners
+	knowTime   = time.Second     // leaving: until the exchange has the new state
+	gossipTime = 2 * time.Second // leaving: until the fleet has received the change
 
-	// longestStep is the most that one sleep of [Router.await] counts towards its timeout.
-	longestStep = 500 * time.Millisecond
+	// pollInterval is the time between two checks of a condition, as in [Router.await].
+	pollInterval = 20 * time.Millisecond
+	// longestSleep is the most that one sleep of [Router.await] counts towards its timeout.
+	longestSleep = 500 * time.Millisecond
 
 	goAwayTime = 200 * time.Millisecond // leaving: until callers have received GOAWAY
 	// dismissTime is the time for callers to disconnect. gRPC waits 5 s for a client that does not
@@ -80,9 +81,10 @@ func (r *Router) serveFleet(ctx context.Context, began time.Time) error {
 // join returns when this router can deliver to all edges, as far as it can know.
 //
 // A router that finds no ready router cannot tell a first start from a restart. So it gives running
-// routers and edges the time to find it. If it is stranded, it also needs one of them to do so.
-// While all edges that call it serve other routers, it waits for those.
-// No timeout ends the wait for routers that gossip lists: they would keep the topics that it takes.
+// routers and edges the time to find it. It waits beyond [JoinTime], without a timeout, in three cases:
+//   - It is stranded: it knows no other member although some may be running, and no edge has attached.
+//   - It is outside: all edges that call it serve another group of routers.
+//   - It is unknown: routers that gossip lists have not connected to it, and would keep the topics that it takes.
 func (r *Router) join(ctx context.Context, started func()) {
 	log := r.deps.Telemetry.Log
 	began := time.Now()
@@ -90,7 +92,7 @@ func (r *Router) join(ctx context.Context, started func()) {
 	seeks := membership.Gossip() != nil // it has to find the other members in a network
 	stranded := func() bool { return membership.Stranded() && len(r.exchange.Edges()) == 0 }
 	prepared := func() bool {
-		found := !seeks || r.exchange.View().GetHash() != 0
+		found := !seeks || r.exchange.View().GetHash() != 0 // the hash is 0 while no router is ready
 		if !found {
 			found = time.Since(began) >= ownership.GatherTime && !membership.Stranded()
 		}
@@ -138,7 +140,7 @@ func (r *Router) watch(ctx context.Context, state ownership.State) (reachable bo
 	contact := firstContact{router: r}
 	interval := idInterval
 	if state == ownership.StateStandby { // the topics may have lost their last owner
-		interval = step
+		interval = pollInterval
 	}
 
 	replaced := false
@@ -256,7 +258,7 @@ func (r *Router) leave(ctx context.Context) error {
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
 
-	ctx, cancel := context.WithTimeout(ctx, gossip)
+	ctx, cancel := context.WithTimeout(ctx, gossipTime)
 	defer cancel()
 	if err := r.deps.Membership.Leave(ctx); err != nil {
 		log.WarnContext(ctx, "leaving the gossip cluster failed, other processes will detect it by timeout", "error", err)
@@ -345,7 +347,7 @@ func (r *Router) stateInView() meshv1.State {
 }
 
 // await waits until done returns true, but at most for limit. It returns the last result.
-// A pause of this process hardly counts, because the responses of that time are still unread.
+// A pause of this process extends the limit, because the responses that arrived meanwhile are still unread.
 func (r *Router) await(ctx context.Context, limit time.Duration, done func() bool) bool {
 	end := time.Now().Add(limit)
 	for {
@@ -354,9 +356,9 @@ func (r *Router) await(ctx context.Context, limit time.Duration, done func() boo
 		}
 
 		slept := time.Now()
-		if slept.After(end) || !wait.Sleep(ctx, step) {
+		if slept.After(end) || !wait.Sleep(ctx, pollInterval) {
 			return false
 		}
-		end = end.Add(max(time.Since(slept)-longestStep, 0))
+		end = end.Add(max(time.Since(slept)-longestSleep, 0))
 	}
 }

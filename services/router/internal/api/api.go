@@ -3,6 +3,13 @@
 //
 // [PresenceServer] serves skein.presence.v1 at a router, so that backends need the address of routers only. It forwards
 // each call to a presence instance, which forwards it to the owner of the topic if necessary.
+//
+// The files about subscriptions use these terms:
+//
+//   - The confirmation is the response Subscribed. It promises the backend every later message, or a sign of its loss.
+//   - The head is the latest position in the history of a topic. A feed follows one such history (feed.go).
+//   - A cut is the point at which a subscription moves between routers: the old router delivers the messages before
+//     it, and the new one the rest. See [fanout.Cuts] and package handover.
 package api
 
 import (

@@ -20,7 +20,8 @@ import (
 )
 
 // A disconnect succeeds only if every edge that this router or a peer has attached confirms it. Any other edge learns
-// from the tally of this router that it has missed one. docs/decisions/0061-a-ban-holds.md has the reasons.
+// that it has missed one from the tally, which is the number of this router's latest successful disconnect.
+// docs/decisions/0061-a-ban-holds.md has the reasons.
 
 // Edges calls the edges that are attached to this router.
 type Edges interface {
@@ -72,7 +73,8 @@ func (d *disconnection) toItsEdge(ctx context.Context) error {
 		return d.callEdges(ctx, targets[i:i+1])
 	}
 
-	// The edge may only be away. It must then find a number that it lacks, and that all other edges have.
+	// The edge may only be unreachable for a while. A disconnect at all edges raises the tally, so that this edge
+	// notices on its return that it has missed one, whereas the other edges have missed nothing.
 	if err := d.toAllEdges(ctx); err != nil {
 		return err
 	}

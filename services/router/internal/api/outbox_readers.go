@@ -35,7 +35,7 @@ func (o OutboxReaders) Findings() []*adminv1.Finding { return o.service.findings
 func (o OutboxReaders) Active() bool {
 	o.service.mu.Lock()
 	defer o.service.mu.Unlock()
-	return time.Since(o.service.latest) < readerLifetime
+	return time.Since(o.service.checkedInAt) < readerLifetime
 }
 
 // outboxReaders serves the readers of outbox tables, and keeps their problems for skein doctor.
@@ -44,16 +44,15 @@ type outboxReaders struct {
 
 	// Static after construction.
 	membership cluster.Membership
-	sites      []uint32 // the number that all sites share; empty without a bridge
+	sites      []uint32 // one checksum for the response of CheckIn, equal in all sites; empty without a bridge
 
-	mu                     sync.Mutex
-	latest                 time.Time // check-in
-	waiting, public, spans time.Time // of the latest check-in with this problem
-	roles, spanProblem     string
+	mu          sync.Mutex // guards the fields below
+	checkedInAt time.Time  // when any reader last checked in
 
-	altered      time.Time // of the latest check-in with an altered trigger function
-	function     string
-	functionUsed bool
+	// These have the latest check-in that reported each problem of a [routerv1.CheckInRequest], and its details.
+	waitingAt, publicAt, spansAt, alteredAt time.Time
+	roles, spanProblem, function            string
+	functionUsed                            bool
 }
 
 // RegisterOutboxReaders registers the service for the readers of outbox tables. bridged is set if a bridge connects
@@ -71,7 +70,7 @@ func RegisterOutboxReaders(
 	return OutboxReaders{o}
 }
 
-// CheckIn implements skein.router.v1. It identifies the fleet by its running routers, because
+// CheckIn implements skein.router.v1. It identifies the fleet by a checksum of each running router, because
 // unrelated fleets often have the same options.
 func (o *outboxReaders) CheckIn(_ context.Context, req *routerv1.CheckInRequest) (*routerv1.CheckInResponse, error) {
 	o.record(req)
@@ -91,21 +90,21 @@ func (o *outboxReaders) record(req *routerv1.CheckInRequest) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	o.latest = time.Now()
+	o.checkedInAt = time.Now()
 	if problem := req.GetSpanProblem(); problem != "" {
-		o.spans = time.Now()
+		o.spansAt = time.Now()
 		o.spanProblem = fmt.Sprintf("%.600s", strings.Join(strings.Fields(problem), " "))
 	}
 	if req.GetAlteredFunction() != "" {
-		o.altered = time.Now()
+		o.alteredAt = time.Now()
 		o.function = fmt.Sprintf("%.140q", req.GetAlteredFunction())
 		o.functionUsed = req.GetFunctionUsed()
 	}
 	if req.GetWaiting() {
-		o.waiting = time.Now()
+		o.waitingAt = time.Now()
 	}
 	if roles := req.GetPublicRoles(); len(roles) > 0 {
-		o.public = time.Now()
+		o.publicAt = time.Now()
 		o.roles = fmt.Sprintf("%.64q", strings.Join(roles, ", "))
 	}
 }
@@ -114,7 +113,7 @@ func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	if time.Since(o.waiting) < checkInLifetime {
+	if time.Since(o.waitingAt) < checkInLifetime {
 		found = append(found, checks.OutboxWaiting.Finding(checks.Details{
 			Subject: "outbox", Text: "the outbox waits, because another Skein reads its table",
 			Meaning: "Only the clients of the other Skein receive the rows.",
@@ -122,7 +121,7 @@ func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 		}))
 	}
 
-	if time.Since(o.public) < checkInLifetime {
+	if time.Since(o.publicAt) < checkInLifetime {
 		found = append(found, checks.OutboxPublic.Finding(checks.Details{
 			Subject: "outbox", Text: "public roles of the database have rights on skein_outbox: " + o.roles,
 			Meaning: "Whoever can write the table can publish to every topic and disconnect users. Whoever can read it sees the messages.",
@@ -130,14 +129,14 @@ func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 		}))
 	}
 
-	if time.Since(o.spans) < checkInLifetime {
+	if time.Since(o.spansAt) < checkInLifetime {
 		found = append(found, checks.SpansLost.Finding(checks.Details{
 			Subject: "outbox", Text: "at a reader of the outbox, " + o.spanProblem, Meaning: checks.SpansLostMeaning,
 			Advice: "Check the collector, and the endpoint of skein outbox. The reader's log suggests a fix.",
 		}))
 	}
 
-	if time.Since(o.altered) < checkInLifetime {
+	if time.Since(o.alteredAt) < checkInLifetime {
 		found = append(found, alteredFunction(o.function, o.functionUsed))
 	}
 	return found

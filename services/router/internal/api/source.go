@@ -22,7 +22,7 @@ type source struct {
 
 	server  *Server
 	handles []*fanout.Subscription
-	named   []*feed // that need their first position; none if this source continues another one
+	named   []*feed // the feeds of the topics that the request names; none if this source continues another one
 }
 
 // open is a [handover.Opener].
@@ -119,8 +119,8 @@ func (s *source) resumeAll(out handover.Stream, feeds []*feed) (first error) {
 	return first
 }
 
-// Positions implements [handover.Source]. A read of a history can lead past the cut, so the next source
-// needs them to skip these messages. It also notices with them if a message is missing.
+// Positions implements [handover.Source]. A read of a history can return messages from after the cut. The source at
+// the next router needs the positions to skip these messages, and to notice if a message is missing.
 func (s *source) Positions() []*meshv1.TopicPosition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,6 +150,7 @@ func (s *source) Continue(positions []*meshv1.TopicPosition) {
 			s.feeds[f.topic] = f
 		}
 
+		// The start is the first message of a feed that is not placed, so a feed without a start was placed.
 		f.placed = f.resumes || p.GetStartEpoch() == 0
 		if !f.placed {
 			f.first = channel.Position{Epoch: p.GetStartEpoch(), Offset: p.GetStartOffset()}

@@ -39,6 +39,7 @@ func (s *Server) Subscribe(req *routerv1.SubscribeRequest, stream routerv1.Route
 	return err
 }
 
+// subscribe passes a request with a resume token to package handover, and serves any other request itself.
 func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream handover.Stream) error {
 	if req.ResumeToken != nil && s.config.Sessions != nil {
 		if _, _, err := s.parse(req); err != nil {
@@ -47,7 +48,8 @@ func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream handover.Strea
 		return s.config.Sessions.Subscribe(req, stream)
 	}
 
-	// This subscription does not continue one of another router, so it does not wait for a cut.
+	// This subscription does not continue one of another router, so it has no cut: no point up to which that router
+	// delivers the messages, and before which this one would have to skip them.
 	source, err := s.open(req, false)
 	if err != nil {
 		return err
@@ -67,12 +69,13 @@ func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream handover.Strea
 	return source.Run(tokenlessStream{stream, map[string]bool{}}, nil)
 }
 
-// tokenlessStream ends at a notice of erased messages, because its backend may know no other sign of a loss. It may
-// ignore Erased, and expects only one Resumed for each cursor.
+// tokenlessStream is the stream of a backend that uses no resume tokens. Erased messages are reported with Erased or
+// with a second Resumed for their topic. Such a backend may ignore the former and does not expect the latter, so the
+// stream ends with errInterrupted after Erased, and instead of a second Resumed.
 type tokenlessStream struct {
 	handover.Stream
 
-	resumed map[string]bool // by topic
+	resumed map[string]bool // the topics that have had their Resumed
 }
 
 // Send implements [handover.Stream].
@@ -196,7 +199,8 @@ func distinct(filters []fanout.Filter) []fanout.Filter {
 	return kept
 }
 
-// run sends the messages of a subscription until it ends, or up to the moment at which last is closed.
+// run sends the messages of a subscription until it ends. Package handover closes last when the subscription moves to
+// another router. run then sends what is queued, and returns. last may be nil.
 func (s *Server) run(sub *subscriber, stream handover.Stream, last <-chan struct{}) error {
 	ctx := stream.Context()
 	var batch []delivery

@@ -27,7 +27,7 @@ type Sink interface {
 	// InterruptedBy is like Interrupted, with a cause for the backend.
 	InterruptedBy(cause string)
 
-	// Gate returns the gate with which the sink begins and ends at a cut. All its filters share it.
+	// Gate returns the gate with which the sink begins and ends at a cut; see [Cuts]. All its filters share it.
 	Gate() *Gate
 	// Discard empties the queue of a sink that has not begun yet.
 	Discard()
@@ -57,10 +57,11 @@ type Backends struct {
 
 	members *ownership.Members
 	peers   publish.Peers
-	seq     uint64            // of the last change
-	acked   map[string]uint64 // the last change that each link has acknowledged
+	seq     uint64            // of the last change of the filters; it begins at 1
+	acked   map[string]uint64 // the last change that each link has acknowledged; 0 before the first
 	waiting list.List         // the subscriptions that are not established, by ascending seq
 
+	// departures.go uses these fields to check that all messages of a leaving router have arrived.
 	processes map[string]process // the other routers
 	unproved  map[string]uint64  // the cut that each leaving router has yet to pass on
 }
@@ -159,7 +160,7 @@ func (bs *Backends) LinkUp(id string) {
 		topics = slices.AppendSeq(topics, maps.Keys(table))
 	}
 
-	messages := []*meshv1.Subscriptions{{}}
+	messages := []*meshv1.Subscriptions{{}} // a message without Change deletes the earlier filters
 	for chunk := range slices.Chunk(topics, maxNames) {
 		messages = append(messages, &meshv1.Subscriptions{Change: true, Topics: chunk})
 	}
@@ -176,8 +177,8 @@ func (bs *Backends) LinkUp(id string) {
 // LinkDown forgets the acknowledgements of a link.
 func (bs *Backends) LinkDown(id string) { delete(bs.acked, id) }
 
-// Acknowledged records that a peer has all changes up to seq. served is its word that it was past joining when it
-// received them, which gossip can report late. A leaving peer is left to [Backends.FollowMembers].
+// Acknowledged records that a peer has all changes up to seq. served is set if the peer says that it was past
+// joining when it received them; gossip can report that late. A leaving peer is left to [Backends.FollowMembers].
 func (bs *Backends) Acknowledged(id string, seq uint64, served bool) {
 	if bs.acked[id] == 0 && served && bs.processes[id].stage != stageLeaving {
 		bs.Interrupt() // the peer may have ordered messages without the filters
@@ -189,7 +190,8 @@ func (bs *Backends) Acknowledged(id string, seq uint64, served bool) {
 // can deliver to this router. A router can deliver when it has reported its edges here. While
 // this router is joining, it may not know all routers yet.
 //
-// A suspect counts as reachable once it has a link, because its acknowledgement is the last thing that interrupts.
+// A suspect counts as reachable once it has a link. Its first acknowledgement on that link can interrupt all
+// established subscriptions (see [Backends.Acknowledged]), so new ones wait for it.
 func (bs *Backends) Establish() {
 	if bs.waiting.Len() == 0 || bs.members.Self() == ownership.StateJoining {
 		return

@@ -32,7 +32,7 @@ type Cuts struct {
 	owners  *ownership.Owners
 	peers   publish.Peers
 
-	open          map[uint64]*cut // those that a gate of this router waits for
+	open          map[uint64]*cut // the unfinished cuts, for which a gate of this router waits
 	recent, older map[uint64]bool // cuts for which this router has set its mark
 	rotated       time.Time       // when recent became older
 }
@@ -41,7 +41,7 @@ type Cuts struct {
 type cut struct {
 	gate    *Gate
 	waiting map[string]bool // the routers whose marks have not arrived
-	closed  chan struct{}   // nil if the cut opens the gate
+	closed  chan struct{}   // is closed with the last mark if the sink ends at this cut; nil if it begins there
 }
 
 func newCuts(m *ownership.Members, o *ownership.Owners, p publish.Peers) *Cuts {
@@ -72,6 +72,7 @@ func (cs *Cuts) InboundDown(from string) {
 	}
 }
 
+// pass records that the further messages of a router are after a cut, and finishes the cut with the last router.
 func (cs *Cuts) pass(id uint64, from string) {
 	c := cs.open[id]
 	if c == nil || !c.waiting[from] {

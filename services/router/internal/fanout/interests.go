@@ -12,7 +12,8 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// announcement is the set of topics that one edge has registered since its last reset.
+// announcement is the set of topics that one edge has registered since its last reset, in a series of messages that
+// are called steps. It is unrelated to the methods Announce, which send positions.
 // Each interest entry points to its announcement. A reset or a detach therefore
 // invalidates all entries of an edge immediately, and [Interests.sweep] removes them later.
 type announcement struct {
@@ -22,7 +23,7 @@ type announcement struct {
 	complete bool      // the edge has registered all of them
 	known    ring.Ring // no entry is missing for the topics that this router would own in this ring
 	topics   atomic.Int64
-	alone    []*announcement // only itself; the entries of all topics that no other edge has
+	alone    []*announcement // has only this announcement; all topics that no other edge has share it as their list
 }
 
 func newAnnouncement(e *Edge, view uint64) *announcement {
@@ -31,8 +32,9 @@ func newAnnouncement(e *Edge, view uint64) *announcement {
 	return a
 }
 
-// follow continues a under the view of a step. Until it is complete again, the router self knows the
-// topics that it owns in both views. These are the topics that it would own among the routers of both.
+// follow continues a under the view of a step. Until a is complete again, this router (self) can rely only on the
+// entries of the topics that it owns in both views. With rendezvous hashing, these are the topics that it would own in
+// a ring with the routers of both.
 func (a *announcement) follow(step *meshv1.Interest, self string) {
 	var routers []ring.Member
 	for _, id := range step.GetRouters() {
@@ -103,7 +105,7 @@ func (in *Interests) edit(group int, topic string, change func([]*announcement) 
 	if own == nil {
 		in.order[group].Add(topic)
 	}
-	if own == nil || len(*own) == 1 {
+	if own == nil || len(*own) == 1 { // a list of one entry is the shared announcement.alone, which must not change
 		own = new(slices.Clone(es.of(topic)))
 	}
 	*own = change(*own)

@@ -19,12 +19,14 @@ type Routers struct {
 	byID  map[string]*router
 }
 
+// router is a peer with the filters of its backends. If a delivery to it is lost, it is sent Missed, and interrupts
+// its subscriptions.
 type router struct {
-	id      string
-	filters map[Filter]bool
-	listed  bool        // all its filters have arrived
-	missed  atomic.Bool // it knows of dropped deliveries, and none was queued since
-	unsent  atomic.Bool // deliveries were dropped because there was no link to it
+	id            string
+	filters       map[Filter]bool
+	listed        bool        // all its filters have arrived; only the last message of the list has a seq
+	dropsReported atomic.Bool // it was sent Missed because of a full queue, and no delivery was queued since
+	unsent        atomic.Bool // deliveries were dropped because there was no link to it
 }
 
 // NewRouters returns an empty set. Its fences use the acknowledgements of local.
@@ -71,14 +73,14 @@ func (rs *Routers) InboundDown(id string) {
 }
 
 // LinkUp reports the deliveries that found no link, and prepares the report of the first one that the new link drops.
-// The peer has seen no stream end if this router became ready without one.
+// A peer usually notices such a loss because a link ends, but this router may have become ready without any link to it.
 func (rs *Routers) LinkUp(id string) {
 	r := rs.byID[id]
 	if r == nil {
 		return
 	}
 
-	r.missed.Store(false)
+	r.dropsReported.Store(false)
 	if r.unsent.Swap(false) {
 		rs.peers.Send(id, &meshv1.PeerRequest{Missed: true})
 	}
@@ -127,11 +129,11 @@ func (rs *Routers) announce(r *router, topic string, at channel.Position) {
 func (r *router) deliver(link publish.Link, b *meshv1.Broadcast) (dropped int) {
 	queued := link.Deliver(b)
 	if queued {
-		r.missed.Store(false)
+		r.dropsReported.Store(false)
 		return 0
 	}
 
-	reported := r.missed.Swap(true)
+	reported := r.dropsReported.Swap(true)
 	if !reported { // once per series of drops
 		link.Control(&meshv1.PeerRequest{Missed: true})
 	}

@@ -16,9 +16,10 @@ import (
 const (
 	// keepTime is how long a call is kept for a retry. It covers a client's longest pause.
 	keepTime = 2 * time.Minute
-	// maxRest and maxAskedRest limit the pause after a call that has timed out, and one that the backend has asked for.
-	maxRest      = 10 * time.Second
-	maxAskedRest = time.Minute
+	// maxPause and maxAskedPause limit the pause in which the retries of a failed push are refused: the first after
+	// a timeout, and the second if the backend has asked for the pause.
+	maxPause      = 10 * time.Second
+	maxAskedPause = time.Minute
 	// retryTime is how long after its pause an unanswered push counts as lost. It covers the usual pauses of a client,
 	// and a reconnect.
 	retryTime = 20 * time.Second
@@ -32,9 +33,9 @@ const (
 // keptCall is what the retry of a push with a key needs to know about an ended call. Without it, each retry of a slow
 // message would start the same work again, and time out again. The mutex of the [pushOrder] guards it.
 type keptCall struct {
-	result     pushResult // zero if a retry must call the handler again
-	awaited    bool       // the client has certainly not received that result
-	restsUntil time.Time  // no call follows before this time
+	result      pushResult // zero if a retry must call the handler again
+	awaited     bool       // the client has certainly not received that result
+	pausedUntil time.Time  // no call follows before this time
 
 	lost    func(lossReason) // counts a loss; call it without the mutex
 	bytes   int
@@ -53,11 +54,11 @@ func (k *keptCall) collect() pushResult {
 	return result
 }
 
-// refusal returns the result for a retry during the pause. Its client waits for the rest, because a retry that waited
-// here would keep other calls of its edge away from the routers.
+// refusal returns the result for a retry during the pause. The client waits until the pause ends, because a retry that
+// waited here would keep other calls of its edge away from the routers.
 func (k *keptCall) refusal() pushResult {
 	pausing := status.New(codes.ResourceExhausted, "this push pauses after a failure, and was not sent")
-	return pushResult{err: callstream.WithRetry(pausing, time.Until(k.restsUntil))}
+	return pushResult{err: callstream.WithRetry(pausing, time.Until(k.pausedUntil))}
 }
 
 // keep keeps an ended call with a key if a retry may need it, and otherwise removes it. It returns the calls that had
@@ -65,42 +66,43 @@ func (k *keptCall) refusal() pushResult {
 func (c call) keep(ctx context.Context, p *pushCall, result pushResult, how ending) (displaced []*keptCall) {
 	ps := &c.pushes
 	p.unanswered = how.unanswered() || p.unanswered && result.temporary()
-	rest := restAfter(result.err, how)
+	pause := pauseAfter(result.err, how)
 
 	// The timeout of the edge has begun earlier than that of the router, so it can miss a result that is nearly late.
+	// If another push has waited for this call (p.ended), the edge has probably given up on it too.
 	complete := result.resp != nil && result.receipt.Failed == nil
 	awaited := complete && how.stayedOpen
 	mayBeMissed := p.ended != nil || how.took >= c.edgeTimeout()*9/10
 	keepsResult := awaited || complete && mayBeMissed && result.accepted()
-	if !keepsResult && rest == 0 && !p.unanswered {
+	if !keepsResult && pause == 0 && !p.unanswered {
 		delete(ps.byKey, p.key)
 		return nil
 	}
 
 	later := call{Proxy: c.Proxy, route: c.route} // so that the request is not kept
-	k := &keptCall{awaited: awaited, restsUntil: time.Now().Add(rest), bytes: keptOverhead + p.once.bytes()}
+	k := &keptCall{awaited: awaited, pausedUntil: time.Now().Add(pause), bytes: keptOverhead + p.once.bytes()}
 	k.lost = func(reason lossReason) { later.countLoss(ctx, reason) }
 	if keepsResult {
 		k.result = result
 		k.bytes += proto.Size(result.resp) + proto.Size(result.caller)
 	}
 	if p.unanswered {
-		ps.expectRetry(p, max(rest, callstream.RetryAfter(result.err))+retryTime)
+		ps.expectRetry(p, max(pause, callstream.RetryAfter(result.err))+retryTime)
 	}
 	return ps.add(p, k)
 }
 
-// restAfter returns the pause before the next call for a message. After a timeout, it leaves the backend's workers to
+// pauseAfter returns the pause before the next call for a message. After a timeout, it leaves the backend's workers to
 // others for a while. The router enforces it, because edges pass on a time to retry only with overloaded.
-func restAfter(err error, how ending) (rest time.Duration) {
+func pauseAfter(err error, how ending) (pause time.Duration) {
 	if err == nil || status.Code(err) == codes.ResourceExhausted {
 		return 0
 	}
 
 	if how.late {
-		rest = min(how.took, maxRest)
+		pause = min(how.took, maxPause)
 	}
-	return max(rest, min(callstream.RetryAfter(err), maxAskedRest))
+	return max(pause, min(callstream.RetryAfter(err), maxAskedPause))
 }
 
 // expectRetry counts a loss if p is still the latest call of its key after some time.
@@ -117,7 +119,7 @@ func (ps *pushOrder) expectRetry(p *pushCall, within time.Duration) {
 	})
 }
 
-// add keeps a call for keepTime. Its result is that of [call.keep]. The caller holds mu.
+// add keeps a call for keepTime. It returns the calls that it has displaced, as in [call.keep]. The caller holds mu.
 func (ps *pushOrder) add(p *pushCall, k *keptCall) (displaced []*keptCall) {
 	p.kept = k
 	k.element = ps.kept.PushBack(p)

@@ -118,7 +118,7 @@ func (ps *pushOrder) open(p *pushCall, caller *handlerv1.Caller) obstacle {
 	case earlier.kept.result.isFor(caller):
 		p.once = earlier.once
 		return obstacle{result: earlier.kept.collect()}
-	case time.Now().Before(earlier.kept.restsUntil):
+	case time.Now().Before(earlier.kept.pausedUntil):
 		return obstacle{result: earlier.kept.refusal()}
 	}
 	if ahead := ps.byChannel[p.channel]; ahead != nil {

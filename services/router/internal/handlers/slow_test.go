@@ -144,8 +144,8 @@ func TestMessagesArriveSoonAfterAnOutage(t *testing.T) {
 					for i := range 12 {
 						senders.Go(func() {
 							message := fmt.Sprint("m", i)
-							// A message rests for up to 10 s.
-							if d := a.send(as(message, i), message, time.Hour); d.err != nil || d.took > outage+maxRest+second {
+							// A message pauses for up to 10 s.
+							if d := a.send(as(message, i), message, time.Hour); d.err != nil || d.took > outage+maxPause+second {
 								t.Errorf("%s: %v after %s", message, d.err, d.took)
 							}
 						})

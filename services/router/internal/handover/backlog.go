@@ -54,45 +54,49 @@ func parseToken(token string) (p position, ok bool) {
 
 // backlog numbers the responses of a subscription. It also keeps the latest ones that were sent,
 // because gRPC libraries and proxies discard what they have buffered when a stream breaks. It has one
-// writer and one current reader.
+// writer, the source of its session, and one current reader.
 //
 // items is one list: first the responses that were sent and are still kept, then the unsent ones. Only sent ones are
 // forgotten, oldest first. A response keeps its number, so a new reader can continue after any that is still there.
+// The responses from that point on then count as unsent again.
 type backlog struct {
 	memory   *memory
 	erasures *erasures // of the router; nil for none
 
-	mu        sync.Mutex // guards the fields below
-	changed   sync.Cond
-	items     []item
-	forgotten uint64 // number of responses before items
-	sent      int    // index of the first item that the reader has not taken
-	kept      int    // bytes of the items before it
-	unsent    int    // bytes of the others
-	reader    int    // increases with each reader
-	counted   int    // bytes of this backlog in memory.used
-	hurried   bool   // the writer must not wait
-	released  bool   // memory does not count this backlog any more
-	err       error  // why no more items follow
+	mu          sync.Mutex // guards the fields below
+	changed     sync.Cond
+	items       []item
+	forgotten   uint64 // number of responses before items
+	next        int    // index of the first unsent item, which the reader takes next
+	sentBytes   int    // size of items[:next]
+	unsentBytes int    // size of items[next:]
+	reader      int    // the current one; increases with each reader
+	counted     int    // bytes of this backlog in memory.used
+	hurried     bool   // the writer must not wait for the reader, because the session is moving
+	released    bool   // memory does not count this backlog any more
+	err         error  // why no more items follow
 
+	// erase.go uses these fields, and also marks and replaces erased messages in items. Erasures are numbered.
 	readerSince uint64             // number of erasures before the reader attached
-	reported    map[string]erasure // by topic: the latest one whose notice precedes all responses that are added
-	searched    uint64             // number of the last erasure for which add has marked the earlier messages
-	announced   uint64             // number of responses whose losses the reader's confirmation has reported
-	anticipated map[string]string  // by topic: the cursor of a later Resumed that the reader's confirmation has included
+	searched    uint64             // the last erasure for which screen has marked the messages in items
+	reported    map[string]erasure // by topic: the latest erasure whose notice also covers messages still to be added
+
+	// confirm.go records here what the confirmation of the current reader has told the backend. attach resets both.
+	announced   uint64            // the number of the last response up to which it has reported the losses
+	anticipated map[string]string // by topic: the cursor of a Resumed in items that was sent with the confirmation
 
 	// cursors has each topic that was requested with a cursor, and its position after the last response. That is empty
-	// until the topic's first Resumed.
+	// until the topic's first Resumed. [Sessions.start] adds the topics, and [backlog.advance] moves their positions.
 	cursors map[string]string
 }
 
 // item is a response. Its encoding needs half of the memory, and has no pointers for the garbage collector to follow.
 type item struct {
 	encoded []byte
-	erased  bool      // it is a message that only the current reader may still receive
+	erased  bool      // it is an erased message, which only the current reader may still receive
 	resumed bool      // it is the response Resumed
 	loss    bool      // it reports missing messages: it is Erased, or Resumed with recovered false
-	sentAt  time.Time // when a reader took it, or it moved to this router; zero before that
+	sentAt  time.Time // when a reader last took it, or it moved to this router; zero before that
 }
 
 func newItem(r *routerv1.SubscribeResponse) (item, error) {
@@ -129,7 +133,7 @@ func newBacklog(m *memory) *backlog {
 
 // count reports the size of the backlog to its memory. The caller holds mu.
 func (b *backlog) count() {
-	size := b.kept + b.unsent
+	size := b.sentBytes + b.unsentBytes
 	if b.released {
 		size = 0
 	}
@@ -141,10 +145,10 @@ func (b *backlog) count() {
 // gets only as many further responses as it would have without a move.
 func (b *backlog) release() {
 	b.update(func() {
-		end := b.sent
-		b.unsent = 0
-		for end < len(b.items) && b.unsent < aheadBytes {
-			b.unsent += b.items[end].bytes()
+		end := b.next
+		b.unsentBytes = 0
+		for end < len(b.items) && b.unsentBytes < aheadBytes {
+			b.unsentBytes += b.items[end].bytes()
 			end++
 		}
 		b.items = slices.Clone(b.items[:end])
@@ -172,7 +176,7 @@ func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.unsent >= aheadBytes && !b.hurried && b.err == nil {
+	for b.unsentBytes >= aheadBytes && !b.hurried && b.err == nil {
 		b.changed.Wait()
 	}
 	if b.err != nil {
@@ -185,7 +189,7 @@ func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 	b.follow(r)
 	it = b.screen(r, it)
 	b.items = append(b.items, it)
-	b.unsent += it.bytes()
+	b.unsentBytes += it.bytes()
 	b.count()
 	b.changed.Broadcast()
 	return nil
@@ -218,18 +222,19 @@ func (b *backlog) attach(seen uint64) (reader int, ok bool) {
 	return reader, ok
 }
 
+// seek makes the first seen responses count as sent, and the others as unsent. The caller holds mu.
 func (b *backlog) seek(seen uint64) bool {
 	if seen < b.forgotten || seen-b.forgotten > uint64(len(b.items)) {
 		return false
 	}
 
-	b.sent = int(seen - b.forgotten) //nolint:gosec // at most the number of items
-	all := b.kept + b.unsent
-	b.kept = 0
-	for _, it := range b.items[:b.sent] {
-		b.kept += it.bytes()
+	b.next = int(seen - b.forgotten) //nolint:gosec // at most the number of items
+	all := b.sentBytes + b.unsentBytes
+	b.sentBytes = 0
+	for _, it := range b.items[:b.next] {
+		b.sentBytes += it.bytes()
 	}
-	b.unsent = all - b.kept
+	b.unsentBytes = all - b.sentBytes
 	return true
 }
 
@@ -246,7 +251,8 @@ type retention struct {
 	ages  bool // old ones may go earlier
 }
 
-// take returns the next response, or nil if there is none yet. awaited is as in [backlog.admit], and may be nil.
+// take returns the next response, or nil if there is none yet. It fails with errErased at a loss that the confirmation
+// has not reported. awaited has the topics whose Resumed the stream still owes its backend, and may be nil.
 func (b *backlog) take(reader int, keep retention, awaited map[string]bool) (*routerv1.SubscribeResponse, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -254,26 +260,28 @@ func (b *backlog) take(reader int, keep retention, awaited map[string]bool) (*ro
 	if b.reader != reader {
 		return nil, errReplaced
 	}
-	if b.sent == len(b.items) || errors.Is(b.err, errMoved) { // the next router has the rest
+	if b.next == len(b.items) || errors.Is(b.err, errMoved) { // the next router has the rest
 		b.forget(keep)
 		return nil, b.err
 	}
 
-	anticipated := b.skipAnticipated(b.items[b.sent])
+	anticipated := b.skipAnticipated(b.items[b.next])
 	admitted := anticipated || b.admit(awaited)
 	if !admitted {
 		return nil, errErased
 	}
 
-	b.items[b.sent].sentAt = time.Now()
-	it := b.items[b.sent]
-	b.sent++
-	b.kept += it.bytes()
-	b.unsent -= it.bytes()
+	b.items[b.next].sentAt = time.Now()
+	it := b.items[b.next]
+	b.next++
+	b.sentBytes += it.bytes()
+	b.unsentBytes -= it.bytes()
 
 	b.forget(retention{bytes: keep.bytes}) // a reader that is behind may have full buffers, for any time
 	b.changed.Broadcast()
 	if anticipated {
+		// This Resumed was sent with the confirmation, and must not be repeated. A heartbeat takes its place, because
+		// the stream derives its resume token by counting the responses that take returns.
 		return heartbeat(), nil
 	}
 	return it.response(), nil
@@ -282,17 +290,17 @@ func (b *backlog) take(reader int, keep retention, awaited map[string]bool) (*ro
 // forget drops the oldest responses that were sent. The caller holds mu.
 func (b *backlog) forget(keep retention) {
 	for b.keepsTooMuch(keep) {
-		b.kept -= b.items[0].bytes()
+		b.sentBytes -= b.items[0].bytes()
 		b.items[0] = item{}
 		b.items = b.items[1:]
-		b.sent--
+		b.next--
 		b.forgotten++
 		b.count()
 	}
 }
 
 func (b *backlog) keepsTooMuch(keep retention) bool {
-	if b.kept > keep.bytes || b.memory.exceeded(b.kept) {
+	if b.sentBytes > keep.bytes || b.memory.exceeded(b.sentBytes) {
 		return true
 	}
 	return keep.ages && b.oldestExpired()
@@ -300,7 +308,8 @@ func (b *backlog) keepsTooMuch(keep retention) bool {
 
 // oldestExpired reports whether the first response is [keptTime] old, and enough others have followed it.
 func (b *backlog) oldestExpired() bool {
-	return b.sent > 0 && b.memory.mayDropOlder(b.kept-b.items[0].bytes()) && time.Since(b.items[0].sentAt) >= keptTime
+	return b.next > 0 && b.memory.mayDropOlder(b.sentBytes-b.items[0].bytes()) &&
+		time.Since(b.items[0].sentAt) >= keptTime
 }
 
 // wake lets await check its context and its deadline.
@@ -312,7 +321,7 @@ func (b *backlog) await(ctx context.Context, reader int, deadline time.Time) (pa
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	for b.reader == reader && b.sent == len(b.items) && b.err == nil && ctx.Err() == nil {
+	for b.reader == reader && b.next == len(b.items) && b.err == nil && ctx.Err() == nil {
 		if !time.Now().Before(deadline) {
 			return true
 		}
@@ -324,7 +333,7 @@ func (b *backlog) await(ctx context.Context, reader int, deadline time.Time) (pa
 // contents is a copy of a backlog for another router. It has no erased message.
 type contents struct {
 	items           []item
-	forgotten, sent uint64             // numbers of responses
+	forgotten, sent uint64             // how many responses precede items, and how many were sent, including those
 	reported        map[string]erasure // as in the backlog
 }
 
@@ -333,7 +342,7 @@ func (b *backlog) contents() contents {
 	defer b.mu.Unlock()
 
 	b.replaceErased()
-	sent := b.forgotten + uint64(b.sent) //nolint:gosec // an index
+	sent := b.forgotten + uint64(b.next) //nolint:gosec // an index
 	return contents{slices.Clone(b.items), b.forgotten, sent, maps.Clone(b.reported)}
 }
 

@@ -45,8 +45,8 @@ func TestBacklogContinuesAfterATokenOrRejectsIt(t *testing.T) {
 				if r := transmitted(t, r); r.GetMessage().GetEvent() != strconv.FormatUint(seen, 10) {
 					t.Fatalf("got %v, want response %d", r, seen)
 				}
-				if b.kept > keep*mostBytes {
-					t.Fatalf("it keeps %d bytes, want at most %d", b.kept, keep*mostBytes)
+				if b.sentBytes > keep*mostBytes {
+					t.Fatalf("it keeps %d bytes, want at most %d", b.sentBytes, keep*mostBytes)
 				}
 			},
 			"return": func(t *rapid.T) {

@@ -17,11 +17,11 @@ import (
 //
 // A stream that comes to any other loss ends with errErased, and the next confirmation announces that loss.
 
-// confirmation is the beginning of a stream.
+// confirmation is the beginning of a stream: the content of Subscribed, and the responses that directly follow it.
 type confirmation struct {
 	continued bool
-	resumed   []*routerv1.SubscribeResponse // for the cursors of which the backlog reports nothing, or too late
-	awaited   map[string]bool               // the other topics with a cursor
+	resumed   []*routerv1.SubscribeResponse // for the topics with a cursor that would get no Resumed, or a late one
+	awaited   map[string]bool               // the other topics with a cursor, whose Resumed the backlog will send
 }
 
 // confirm announces the losses that a reader will come to. continues is false for a new session.
@@ -34,7 +34,7 @@ func (b *backlog) confirm(reader int, continues bool) confirmation {
 		b.replaceErased() // the writer may have added a notice since the reader attached
 	}
 
-	ahead := b.items[b.sent:]
+	ahead := b.items[b.next:]
 	if continues && !slices.ContainsFunc(ahead, item.isLoss) {
 		return confirmation{continued: true}
 	}
@@ -56,8 +56,9 @@ func (b *backlog) confirm(reader int, continues bool) confirmation {
 	return c
 }
 
-// lateResumed returns the responses Resumed that follow a message of their topic. That is a message which skips the
-// history, and so outlives an erasure. The notice must keep its place, because every token before it has to lead to it.
+// lateResumed returns the responses Resumed that follow a message of their topic, which would break the second promise.
+// Such a Resumed is a notice, and the message has outlived the erasure because it skips the history. The confirmation
+// sends a copy, and the notice keeps its place, because every token before it has to lead to it.
 func lateResumed(items []item) (late []*routerv1.SubscribeResponse) {
 	hasMessage := map[string]bool{}
 	for _, it := range items {
@@ -72,8 +73,8 @@ func lateResumed(items []item) (late []*routerv1.SubscribeResponse) {
 	return late
 }
 
-// skipAnticipated reports whether the reader has had an item with its confirmation, and then forgets that. The caller
-// holds mu.
+// skipAnticipated reports whether an item is a Resumed that was already sent with the confirmation. It reports each
+// one only once. The caller holds mu.
 func (b *backlog) skipAnticipated(it item) bool {
 	if !it.resumed {
 		return false
@@ -102,7 +103,7 @@ func resumeCursors(last map[string]string, items []item) (made []*routerv1.Subsc
 		case it.resumed:
 			awaited[topic] = true
 		case inHistory && before[topic] != "":
-			at.Offset--
+			at.Offset-- // the position just before this message; the earliest message of the topic is visited last
 			before[topic] = at.String()
 		}
 	}
@@ -133,7 +134,8 @@ func (b *backlog) follow(r *routerv1.SubscribeResponse) {
 	case r.GetResumed() != nil:
 		b.advance(topic, r.GetResumed().GetCursor())
 
-		// A source can learn of an erasure before Erase is called. No message may precede the next stream's Resumed.
+		// A topic that already has a position gets a further Resumed only as a notice: the source has learned of an
+		// erasure, perhaps before Erase is called. Marking the messages keeps them from preceding it on a new stream.
 		if last != "" {
 			head, _ := channel.ParsePosition(r.GetResumed().GetCursor())
 			b.markErased(topic, head)
@@ -156,9 +158,9 @@ func (b *backlog) advance(topic, cursor string) {
 // admit reports whether the next response keeps the promises of a stream, and removes its topic from those whose
 // Resumed the stream awaits. The caller holds mu.
 func (b *backlog) admit(awaited map[string]bool) bool {
-	it := b.items[b.sent]
+	it := b.items[b.next]
 	if !it.resumed {
-		announced := b.forgotten+uint64(b.sent) < b.announced //nolint:gosec // an index
+		announced := b.forgotten+uint64(b.next) < b.announced //nolint:gosec // an index
 		return !it.loss || announced
 	}
 

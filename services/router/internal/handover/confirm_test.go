@@ -54,7 +54,7 @@ func TestEachCursorGetsOneResumedAfterALoss(t *testing.T) {
 
 		responses := first.resumed
 		var end string
-		for b.sent < len(b.items) && end == "" {
+		for b.next < len(b.items) && end == "" {
 			r, err := b.take(reader, retention{bytes: 1 << 20}, first.awaited)
 			if errors.Is(err, errErased) {
 				end = " aborted"

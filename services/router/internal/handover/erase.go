@@ -15,6 +15,10 @@ import (
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
+// A backlog removes erased messages in two steps. It first marks them by setting item.erased, and the stream that is
+// open still sends them. When another stream attaches or the session moves, [backlog.replaceErased] replaces the last
+// marked message of each topic with a notice, and the others with heartbeats, so that all responses keep their numbers.
+
 // errErased ends a stream, but not its session.
 var errErased = status.Error(codes.Aborted, "a history was cleared before its messages were sent: subscribe again")
 
@@ -80,7 +84,8 @@ func isErased(m *routerv1.Message, topic string, head channel.Position) bool {
 	return m.GetTopic() == topic && inHistory && !follows
 }
 
-// screen returns the item to add for a response. The caller holds mu.
+// screen returns the item to add for a response. That is usually the given item, but an erased message is marked, or
+// replaced with a notice or a heartbeat. The caller holds mu.
 func (b *backlog) screen(r *routerv1.SubscribeResponse, it item) item {
 	if b.isReported(r) { // it would follow the notice that stands for it, and each notice makes a backend refetch
 		return standIn(heartbeat())
@@ -91,7 +96,7 @@ func (b *backlog) screen(r *routerv1.SubscribeResponse, it item) item {
 		return it
 	}
 
-	// Without a mark, an earlier message of the topic would precede the notice.
+	// Erase may not have reached this backlog yet. An earlier message without a mark would then precede the notice.
 	mayLackMarks := !latest.finished && b.searched != latest.number
 	if mayLackMarks {
 		b.markErased(topicOf(r), latest.head)
@@ -155,7 +160,7 @@ func (b *backlog) replaceErased() {
 
 func (b *backlog) replaceWithNotice(i int, m *routerv1.Message) {
 	// A backend that has the message never comes to the notice, so it needs another one for any later message.
-	neverSent := i >= b.sent && b.items[i].sentAt.IsZero()
+	neverSent := i >= b.next && b.items[i].sentAt.IsZero()
 
 	// While Erase still searches the backlogs, later messages of that erasure may follow without a mark.
 	_, latest, found := b.erasures.find(m)
@@ -169,10 +174,10 @@ func (b *backlog) replaceWithNotice(i int, m *routerv1.Message) {
 // replace gives the number of a response to another one.
 func (b *backlog) replace(i int, with item) {
 	growth := with.bytes() - b.items[i].bytes()
-	if i < b.sent {
-		b.kept += growth
+	if i < b.next {
+		b.sentBytes += growth
 	} else {
-		b.unsent += growth
+		b.unsentBytes += growth
 	}
 
 	with.sentAt = b.items[i].sentAt

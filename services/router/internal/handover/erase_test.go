@@ -45,8 +45,8 @@ func TestErasedMessagesReachOnlyAnEarlierStream(t *testing.T) {
 			got = append(got, describe(t, it))
 			bytes += it.bytes()
 		}
-		if strings.Join(got, " ") != c.want || bytes != b.kept+b.unsent {
-			t.Errorf("%s: got %q with %d bytes, want %q with %d", name, got, b.kept+b.unsent, c.want, bytes)
+		if strings.Join(got, " ") != c.want || bytes != b.sentBytes+b.unsentBytes {
+			t.Errorf("%s: got %q with %d bytes, want %q with %d", name, got, b.sentBytes+b.unsentBytes, c.want, bytes)
 		}
 	}
 }

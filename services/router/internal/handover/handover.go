@@ -8,6 +8,17 @@
 //  1. Before a router leaves, it makes a successor take its sessions. It relays the responses of the
 //     successor until its own streams end, so the stop does not wait for a backend.
 //  2. The backend sends its token to any router, which finds the session and takes it (stream.go).
+//
+// # Terms
+//
+//   - A cut divides the messages between the two routers: the old one delivers those before it, the new one the rest.
+//   - A reader is the number that a backlog gives to a stream. Only the latest reader can take responses.
+//   - The confirmation is the response Subscribed. It begins each stream, and tells the backend whether the stream
+//     continues without a loss. A backend gets only one on a stream, so a later loss may have to end that stream;
+//     see confirm.go.
+//   - An erasure is the clearing of a topic's history, which also removes its messages from backlogs; see erase.go.
+//   - A notice is the response that reports erased messages to the backend; see [ErasureNotice].
+//   - In a relay, a stopping router keeps the stream of its backend open, and feeds it from the session's new router.
 package handover
 
 import (
@@ -242,11 +253,11 @@ func (s *Sessions) run(se *session, from origin) (err error) {
 	}
 	defer se.source.Close()
 
-	confirm := func() {}
+	acknowledge := func() {}
 	if from.id == "" {
 		err = se.source.Establish(se.ctx)
 	} else {
-		confirm, err = s.fetch(se, from.router)
+		acknowledge, err = s.fetch(se, from.router)
 	}
 	if err != nil {
 		return err
@@ -254,7 +265,7 @@ func (s *Sessions) run(se *session, from origin) (err error) {
 
 	s.hold(se)
 	close(se.arrived)
-	confirm()
+	acknowledge()
 
 	context.AfterFunc(se.ctx, func() { se.backlog.end(context.Cause(se.ctx)) })
 	if err := se.source.Run(se, se.last); err != nil {

@@ -77,8 +77,8 @@ func sendAll(t *testing.T, m *memory, bytes, keep int) (b *backlog, reader int) 
 
 func TestQuietStreamGivesUpWhatExceedsItsShare(t *testing.T) {
 	b, reader := sendAll(t, newMemory(0), keptBytes, keptBytes)
-	if r, err := b.take(reader, retention{bytes: keptBytes / 4}, nil); r != nil || err != nil || b.kept != keptBytes/4 {
-		t.Errorf("got %v and %v, and it keeps %d bytes; want nothing, and %d", r, err, b.kept, keptBytes/4)
+	if r, err := b.take(reader, retention{bytes: keptBytes / 4}, nil); r != nil || err != nil || b.sentBytes != keptBytes/4 {
+		t.Errorf("got %v and %v, and it keeps %d bytes; want nothing, and %d", r, err, b.sentBytes, keptBytes/4)
 	}
 }
 
@@ -121,8 +121,8 @@ func TestSentResponsesExpire(t *testing.T) {
 			if tc.behind {
 				_ = fill(1, b.add)
 			}
-			if _, err := b.take(reader, s.keep(&call{relayed: tc.keep}), nil); err != nil || b.kept != tc.want {
-				t.Errorf("%s: got %v, and it keeps %d bytes; want %d", name, err, b.kept, tc.want)
+			if _, err := b.take(reader, s.keep(&call{relayed: tc.keep}), nil); err != nil || b.sentBytes != tc.want {
+				t.Errorf("%s: got %v, and it keeps %d bytes; want %d", name, err, b.sentBytes, tc.want)
 			}
 		})
 	}
@@ -147,8 +147,8 @@ func TestResponsesThatHaveMovedAreNew(t *testing.T) {
 		b.restore(0, sent/largeBytes, nil)
 		first := &b.items[0]
 		for _, want := range []int{sent, bufferedBytes} {
-			if _, err := b.take(0, retention{keptBytes, true}, nil); err != nil || b.kept != want {
-				t.Errorf("got %v, and it keeps %d bytes; want %d", err, b.kept, want)
+			if _, err := b.take(0, retention{keptBytes, true}, nil); err != nil || b.sentBytes != want {
+				t.Errorf("got %v, and it keeps %d bytes; want %d", err, b.sentBytes, want)
 			}
 			time.Sleep(keptTime) // virtual time
 		}

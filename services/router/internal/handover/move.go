@@ -124,8 +124,8 @@ func (s *Sessions) Adopt(ctx context.Context, req *meshv1.AdoptRequest) (*meshv1
 }
 
 // fetch takes a session from a router, or from any if holder is empty. That router lists the session
-// until confirm is called, so that a third one always finds it.
-func (s *Sessions) fetch(se *session, holder string) (confirm func(), _ error) {
+// until acknowledge cancels the call of Take, so that a third one always finds it.
+func (s *Sessions) fetch(se *session, holder string) (acknowledge func(), _ error) {
 	ctx, cancel := context.WithTimeout(se.ctx, MoveTime)
 	err := se.source.Establish(ctx)
 	if err != nil && ctx.Err() != nil {
@@ -246,7 +246,7 @@ func (s *Sessions) Take(req *meshv1.TakeRequest, stream meshv1.HandoverService_T
 		return err
 	}
 
-	// The session stays listed until the other router confirms, see [Sessions.fetch].
+	// The session stays listed until the other router acknowledges the move by cancelling, see [Sessions.fetch].
 	<-stream.Context().Done()
 	se.end(errMoved)
 	return nil

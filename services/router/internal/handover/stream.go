@@ -16,15 +16,6 @@ import (
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
-// This file serves the streams of sessions. It uses these terms:
-//
-//   - The confirmation is the response Subscribed. It begins each stream, and tells the backend whether the stream
-//     continues without a loss. A backend gets only one on a stream, so a later loss may have to end that stream;
-//     see confirm.go.
-//   - An erasure is the clearing of a topic's history, which also removes its messages from backlogs; see erase.go.
-//   - A reader is the number that a backlog gives to a stream. Only the latest reader can take responses.
-//   - In a relay, a stopping router keeps the stream of its backend open, and feeds it from the session's new router.
-
 const (
 	// HeartbeatTime is the longest silence of a stream.
 	HeartbeatTime = 5 * time.Second

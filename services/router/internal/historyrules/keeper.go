@@ -4,6 +4,13 @@
 // run together report such messages to each other, and a reload ends the affected cursors itself. For all other cases,
 // each router records in the store which topics have a history. A router that starts reads that record, and ends the
 // cursors of its topics for which any entry has no history.
+//
+// Terms:
+//
+//   - The rules say which topics have a history. The record has one entry for each set of rules that routers have used.
+//   - A history was off if its topic has run without it. It is safe once no cursor from before that time is valid.
+//   - The check is the search of the store that ends these cursors. If a working store fails it, for example because of
+//     its ACL, that is a refusal, and each history is made safe at its first read instead (refusal.go).
 package historyrules
 
 import (
@@ -118,7 +125,8 @@ func (k *Keeper) wasOff(topic string) bool {
 	return slices.ContainsFunc(k.earlier, func(rules *namespace.Set) bool { return rules.History(topic) == nil })
 }
 
-// wasOn is true without a record, because releases before 0.15.0 write none.
+// wasOn reports whether earlier rules gave a topic a history. It is true without a record, because
+// releases before 0.15.0 write none.
 func (k *Keeper) wasOn(topic string) bool {
 	hadHistory := func(rules *namespace.Set) bool { return rules.History(topic) != nil }
 	return len(k.entries) == 0 || slices.ContainsFunc(k.earlier, hadHistory)
@@ -195,7 +203,8 @@ func (k *Keeper) endGained(ctx context.Context, own *namespace.Set) error {
 		return nil
 	}
 
-	// If only one server of a cluster refuses, each attempt would end the cursors on the others again.
+	// After a refusal, a search that matches nothing first tests whether all servers allow it. If only one server of a
+	// cluster refuses, each attempt would otherwise end the cursors on the others again.
 	if k.refusal.active() {
 		if err := k.Invalidate(ctx, func(string) bool { return false }); err != nil {
 			return err
@@ -271,7 +280,7 @@ func (k *Keeper) maintain(ctx context.Context, r Router) {
 }
 
 // endRemoved ends the cursors of the topics that have lost their history with the start of this router. The history
-// may return without a look at the record, by a reload in a fleet with sites.
+// may return by a reload, which does not read the record, and which ends no cursors in a fleet with sites.
 func (k *Keeper) endRemoved(ctx context.Context, r Router) {
 	unchanged := len(k.entries) > 0 && len(k.earlier) == 0
 	if unchanged {

@@ -48,13 +48,13 @@ type Loss struct {
 type Ledger struct {
 	capacity int
 
-	mu       sync.Mutex // guards the fields below
-	mark     uint64     // the latest one of all units
-	latest   Unit       // of the latest acknowledged write
-	accounts map[Unit]*account
-	recent   int                  // topics in all maps of that name
-	lost     map[string]time.Time // topics whose history must end, if it began before that time
-	ended    uint64
+	mu           sync.Mutex // guards the fields below
+	mark         uint64     // the latest one of all units
+	latest       Unit       // of the latest acknowledged write
+	accounts     map[Unit]*account
+	recentTopics int                  // the number of topics in account.recent, summed over all accounts
+	lost         map[string]time.Time // topics whose history must end, if it began before that time
+	ended        uint64               // the number of lost histories that have ended
 }
 
 // account has the writes of one unit.
@@ -65,7 +65,7 @@ type account struct {
 	running      int       // writes without a result
 	rewinds      uint64    // how often acknowledged was lowered
 
-	recent, older map[string]uint64 // the latest write of each topic
+	recent, older map[string]uint64 // the mark of each topic's latest write, in two generations
 	forgotten     uint64            // no write that was dropped from older has a higher mark
 	unknownLoss   time.Time         // [Loss.Before] of a loss that includes such writes, or zero
 }
@@ -151,8 +151,8 @@ func (l *Ledger) Acknowledge(t Ticket, topic string, endedBefore, now time.Time)
 	}
 	before := len(a.recent)
 	a.recent[topic] = t.Mark
-	l.recent += len(a.recent) - before
-	if l.recent >= l.capacity/2 {
+	l.recentTopics += len(a.recent) - before
+	if l.recentTopics >= l.capacity/2 {
 		l.forgetOlder()
 	}
 }
@@ -176,7 +176,7 @@ func (l *Ledger) forgetOlder() {
 		a.older = a.recent
 		a.recent = nil
 	}
-	l.recent = 0
+	l.recentTopics = 0
 }
 
 // Refused reports that Redis has refused a call because it has the mark found. It returns whether that shows a loss.

@@ -33,6 +33,8 @@ const (
 // A replacement proves nothing, because orchestrators replace routers that still run. Routers and edges pass the
 // absences on, so that they outlive the routers that noticed them.
 //
+// absence_rounds.go schedules the rounds, absence_endings.go records the processes that have ended, and
+// absence_reports.go adopts the reports of others. All three also change the records of absent routers.
 // docs/decisions/recovery-guarantee.md has the whole argument.
 type Absence struct {
 	members *Members
@@ -59,9 +61,9 @@ type Absence struct {
 type absentee struct {
 	ring.Member
 
-	earlier bool // it stands for the earlier absences, and has only their times
+	earlier bool // it stands for the earlier absences, and has only their times; see [Absence.mergeOldest]
 	address string
-	fleet   int       // the number of routers with which it counts as replaced; 0 once it is
+	fleet   int       // the size of the view at which it counts as replaced; 0 once it is, or if it owned nothing
 	since   time.Time // from when its rounds count
 	covered time.Time // a round has followed its messages up to this time
 
@@ -79,6 +81,7 @@ func (r *absentee) seemsCrashed() bool { return r.closed && !r.serving }
 // causesRounds reports whether the router may be acknowledging messages now.
 func (r *absentee) causesRounds() bool { return !r.seemsCrashed() && r.backAt.IsZero() }
 
+// young reports whether the absence is too recent for its first scheduled round.
 func (r *absentee) young(now time.Time) bool { return now.Sub(r.since) < FirstDoubt }
 
 func processOf(m *meshv1.Member) ring.Member {
@@ -203,6 +206,7 @@ func (a *Absence) connected(m ring.Member) bool {
 	return same && hasBothStreams(peer) && peer.Hello.GetIncarnation() == listed.GetIncarnation()
 }
 
+// lose records the absence of a peer whose link or gossip entry is gone, unless that was expected.
 func (a *Absence) lose(m *meshv1.Member, now time.Time) {
 	known := a.find(processOf(m)) != nil
 	closesItsLinks := a.members.Self() == StateLeaving
@@ -274,7 +278,7 @@ func (a *Absence) refuteCrashes(now time.Time) {
 
 	staying := 1 + len(a.linked)
 	for _, r := range a.absent {
-		if r.young(now) && (partitioned || gone > staying) {
+		if r.young(now) && (partitioned || gone > staying) { // or the lost routers are the majority
 			r.serving = true
 		}
 	}

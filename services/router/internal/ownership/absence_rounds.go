@@ -56,6 +56,7 @@ func (a *Absence) nextRound() (next time.Time) {
 			continue
 		}
 
+		// Rounds are due at the ages 30 s, 2 min, 8 min and so on. This finds the first one that r has not had.
 		age := FirstDoubt
 		for age <= r.covered.Sub(r.since) {
 			age *= roundFactor
@@ -112,7 +113,8 @@ func (a *Absence) mergeOldest() {
 	}
 }
 
-// merge keeps only the time of an absence. Times drift while they are passed on, so a small difference is none.
+// merge folds an absence into the record of the earlier ones, which keeps only the latest beginning. Times drift while
+// they are passed on, so one that is less than [Lately] later counts as the same.
 func (a *Absence) merge(r *absentee) {
 	next := &absentee{earlier: true, since: r.since, lostAt: r.since, covered: r.covered}
 	if earlier := a.merged(); earlier != nil {
@@ -144,7 +146,7 @@ type Notice struct {
 // Notice returns the current absences. It omits those that may still end within [Lately] without any effect.
 func (a *Absence) Notice(now time.Time) Notice {
 	n := Notice{Last: a.last, Next: a.nextRound(), Off: a.off}
-	if len(a.absent) > 0 { // each publish ends with this call, so it must not allocate in a healthy fleet
+	if len(a.absent) > 0 { // each change of the exchange calls Notice, which must not allocate in a healthy fleet
 		n.Addresses = map[string][]string{}
 	}
 

@@ -72,6 +72,8 @@ func (a *accepted) handle(m *meshv1.PeerRequest) error {
 
 	a.exchange.Disconnects.Learn(m.GetTallies())
 
+	// A peer interrupts its subscriptions if this router has served without their filters, which a joining router has
+	// not. The state is read before m is applied, because m can let this router become ready.
 	joining := m.GetSubscriptions() != nil && a.joining()
 	if hasState(m) {
 		a.exchange.HandlePeerState(a.in, m)
@@ -147,7 +149,7 @@ type response struct {
 	repeated      bool
 	position      channel.Position // of the publish in the history of its topic
 	subscriptions uint64
-	joining       bool // when it received them
+	joining       bool // this router was still joining when it received these subscriptions
 }
 
 const responseSize = 16 // on the wire, roughly

@@ -37,7 +37,7 @@ func TestCutPrecedesTheDeliveriesOfItsMessage(t *testing.T) {
 		for _, kind := range queued {
 			items = append(items, kinds[kind])
 		}
-		if got := cutRequest(items); got != want {
+		if got := itemsThatFit(items); got != want {
 			t.Errorf("%s: the first message has %d items, want %d", queued, got, want)
 		}
 	}

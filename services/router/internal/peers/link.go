@@ -65,7 +65,7 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 		Queue:     out.queue,
 		Size:      outItem.size,
 		Pack:      out.pack,
-		Cut:       cutRequest,
+		Cut:       itemsThatFit,
 		Heartbeat: func() *meshv1.PeerRequest { return &meshv1.PeerRequest{Heartbeat: true} },
 		Handle: func(m *meshv1.PeerResponse) error {
 			x.Received()
@@ -119,7 +119,7 @@ type outbound struct {
 	load  queue.Congestion
 }
 
-// Forward implements [publish.Link].
+// Forward implements [publish.Link]. Congestion never rejects a publish of another site, which has acknowledged it.
 func (o *outbound) Forward(p *meshv1.Publish) bool {
 	it := outItem{forward: p}
 	admitted := p.GetSite() != "" || o.load.Admits(p.GetBroadcast().GetTopic(), it.cost())
@@ -207,9 +207,10 @@ func controlSize(m *meshv1.PeerRequest) int {
 	return size
 }
 
-// cutRequest returns how many of the first items fit into one message. A message can have
-// only one change of subscriptions, and its cuts precede its deliveries.
-func cutRequest(items []outItem) int {
+// itemsThatFit returns how many of the first items fit into one message. A message can have
+// only one change of subscriptions. The peer handles the cuts of a message (see [fanout.Cuts]) before its deliveries,
+// so a cut that follows a delivery must begin the next message.
+func itemsThatFit(items []outItem) int {
 	changes, delivers := 0, false
 	for i := range items {
 		if delivers && len(items[i].control.GetCuts()) > 0 {

@@ -63,9 +63,9 @@ func (m *Mesh) Run(ctx context.Context) error {
 
 	for {
 		members := m.config.Membership.Members()
-		// Omit a later process with the id of this router. Otherwise the exchange would
+		// Omit another process with the id of this router. Otherwise the exchange would
 		// treat the topics of that process as its own.
-		m.exchange.SetMembers(cluster.EncodeMember(slices.DeleteFunc(slices.Clone(members), m.succeeds)))
+		m.exchange.SetMembers(cluster.EncodeMember(slices.DeleteFunc(slices.Clone(members), m.hasTakenID)))
 		m.reconcile(ctx, members)
 
 		select {
@@ -93,7 +93,9 @@ func (m *Mesh) joining() bool {
 	return m.config.Membership.Self().State == cluster.StateJoining
 }
 
-func (m *Mesh) succeeds(o cluster.Member) bool {
+// hasTakenID reports whether o is another process with the id of this router. The membership lists only one process
+// for each id (see [cluster.Latest]), so any other incarnation has displaced this router.
+func (m *Mesh) hasTakenID(o cluster.Member) bool {
 	return o.ID == m.config.Self.GetId() && o.Incarnation != m.config.Self.GetIncarnation()
 }
 
@@ -113,7 +115,7 @@ func (m *Mesh) Prepared() bool {
 	return m.exchange.Prepared()
 }
 
-// Conn returns the connection to the router with this id, for calls that only this router
+// Conn returns the connection to the router with this id, for calls that only that router
 // can serve. It returns false while there is no connection.
 func (m *Mesh) Conn(id string) (grpc.ClientConnInterface, bool) {
 	m.mu.Lock()

@@ -107,6 +107,8 @@ func (t *Table) Acknowledged(f *Forward, ack *meshv1.PublishAck) {
 		Position: channel.Position{Epoch: ack.GetEpoch(), Offset: ack.GetOffset()},
 	}
 
+	// Unavailable without a reason means that the peer could not order the topic, as during a view change. With a
+	// reason, such as a failure of the store, the publish is repeated only if its outcome is unknown.
 	temporary := o.Error == publish.Unavailable && (o.Reason == "" || o.Uncertain)
 	safe := f.repeatable()
 	if !safe && !o.Uncertain {

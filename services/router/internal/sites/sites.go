@@ -7,6 +7,9 @@
 // and a publish that this site refuses or receives out of order. handover.go extends this to
 // histories that move, and store.go to histories in Redis. erase.go keeps erased messages from arriving late.
 // docs/decisions/0022-sites.md has the reasons.
+//
+// A group is one of the [ring.Groups] sets of topics, each with its own subscription at the bridge. A sender is a
+// router of any site. It sends a status every second, and receives its own like those of the others (status.go).
 package sites
 
 import (
@@ -77,15 +80,15 @@ type Config struct {
 type Sites struct {
 	c      Config
 	self   name
-	keys   atomic.Uint64
-	fences atomic.Uint64
+	keys   atomic.Uint64 // numbers the keys that Send makes
+	fences atomic.Uint64 // numbers the fences of erase.go
 	groups [ring.Groups]group
 	stored stored
 
 	mu         sync.Mutex // guards the fields below; never held during a call of the router
 	senders    senders
-	subscribed [ring.Groups]time.Time
-	reached    time.Time // when this router sent the latest status that has returned to it
+	subscribed [ring.Groups]time.Time // when the latest subscription of each group began
+	reached    time.Time              // when this router sent the latest status that has returned to it
 }
 
 // Process returns the name of a process in messages between sites.
@@ -127,12 +130,12 @@ func (s *Sites) Subscribed(group int) {
 	s.mu.Lock()
 	first := s.subscribed[group].IsZero()
 	s.subscribed[group] = now
-	if group == 0 {
+	if group == 0 { // it also carries the statuses, so the silence of senders counts only from now
 		s.senders.restart(now)
 	}
 	s.mu.Unlock()
 
-	if first && s.c.Members.Self().State != cluster.StateJoining {
+	if first && s.c.Members.Self().State != cluster.StateJoining { // the router has served without this group
 		s.Interrupted(group)
 	}
 }
@@ -155,7 +158,7 @@ func (s *Sites) Receive(m *meshv1.SiteMessage) {
 	}
 }
 
-// Refused records a gap. It does not call the router, which may hold its locks.
+// Refused records a gap. The router may hold its locks during this call, so Run notifies it with the next tick.
 func (s *Sites) Refused(group int) {
 	s.groups[group].interrupt(time.Now())
 	s.stored.noteGap(group)

@@ -12,7 +12,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// Status returns the status of this router.
+// Status returns the status that the bridge sends every second. last is set if the router stops, and has sent all.
 func (s *Sites) Status(last bool) *meshv1.SiteStatus {
 	status := &meshv1.SiteStatus{
 		Routers: s.routers(), Ended: last && !s.stored.pending(), Store: s.storeIdentity(), Invalidations: s.stored.invalidations.Load(),
@@ -51,7 +51,7 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 		s.stored.noteGapInAllGroups() // before compare can forget the store of the sender
 	}
 
-	known := now.Sub(s.senders[from].first)
+	knownFor := now.Sub(s.senders[from].first)
 	if from == s.self {
 		s.reached = time.UnixMicro(int64(m.GetSentUs())) //nolint:gosec // a time
 	} else if !sameSite {
@@ -66,14 +66,14 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 	isPeer := sameSite && from != s.self
 	hasInvalidated := before != nil && status.GetInvalidations() != before.GetInvalidations()
 	switch {
-	case foreign && known > meetTime:
+	case foreign && knownFor > meetTime:
 		s.c.Bridge.Warn(checks.SiteNameReused.Finding(checks.Details{
 			Subject: from.site,
 			Text:    fmt.Sprintf("router %s has the same site name %q, but is not a member of this site", from.process, from.site),
 			Meaning: "Routers with the same site name ignore each other's messages on the bridge.",
 			Advice:  "Give each site its own name in the option site. If the routers belong to one site, check the option join and the network between them.",
 		}))
-	case isPeer && hasInvalidated:
+	case isPeer && hasInvalidated: // it has written gaps into the store, also for the topics of this router
 		for group := range ring.Groups {
 			s.c.Router.SiteInterrupted(group)
 		}
@@ -96,8 +96,8 @@ func (s *Sites) expireSenders(now time.Time) {
 	s.lostSenders(sites...)
 }
 
-// lostSenders handles the gap that routers of these sites may have caused. One of this site loses
-// nothing that it sent to this router. It may only have failed to store what it received.
+// lostSenders handles the gap that routers of these sites may have caused. A router of this site sends this one no
+// publishes over the bridge. It may only have failed to store what it received, and the callers note that in s.stored.
 func (s *Sites) lostSenders(sites ...string) {
 	if i := slices.IndexFunc(sites, func(site string) bool { return site != s.self.site }); i >= 0 {
 		s.c.Log.Warn("router of another site was unresponsive, its messages may be lost", "site", sites[i])
@@ -131,12 +131,12 @@ func (s *Sites) Locate(routers []ring.Member) (remote, connected bool) {
 	remote = s.senders.status(s.self) == nil || own.unresponsive || time.Since(own.first) < meetTime
 
 	for from, other := range s.senders {
-		is := func(r ring.Member) bool {
+		isSender := func(r ring.Member) bool {
 			sameProcess := from.process == Process(cluster.Member{ID: r.ID, Incarnation: r.Incarnation})
 			anyIncarnation := r.Incarnation == 0 && strings.HasPrefix(from.process, r.ID+"/")
 			return sameProcess || anyIncarnation
 		}
-		if slices.ContainsFunc(routers, is) {
+		if slices.ContainsFunc(routers, isSender) {
 			if from.site == s.self.site {
 				return false, false
 			}

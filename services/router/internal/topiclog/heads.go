@@ -14,7 +14,7 @@ import (
 const refreshTime = time.Hour
 
 // maxPostponed is the number of postponed topics in a group above which the whole group is outdated. With a million
-// topics, that takes no more reads.
+// topics, a group has about that many, so reading all its heads costs no more.
 const maxPostponed = 4096
 
 // scope selects topics of a group. Each scope includes the lower ones.
@@ -36,7 +36,7 @@ type heads struct {
 	config *Config
 	// outdated has the topics of each group whose subscribers may not know the head. Only announce lowers a scope.
 	outdated  [ring.Groups]scope
-	postponed [ring.Groups]map[string]bool // topics that were joined while the log was saturated
+	postponed [ring.Groups]map[string]bool // topics that were joined while too many heads were being read
 	lastGroup int                          // the group that announce visited last
 
 	nextRefresh int       // the group that refresh outdates next
@@ -64,14 +64,14 @@ func (h *heads) outdate(group int) {
 	h.config.Wake()
 }
 
-// outdateTopic schedules one for a topic, and with it for the others of its scope and group.
+// outdateTopic schedules an announcement for a topic, and with it for the others of its scope and group.
 func (h *heads) outdateTopic(topic string) {
 	h.extend(ring.Group(topic), h.scopeOf(topic))
 	h.config.Wake()
 }
 
-// postpone schedules one for a topic alone. Reading the heads of a large group would saturate the log again, so that
-// a few joins in each second would keep it saturated.
+// postpone schedules an announcement for a topic alone, because the log is saturated with reads of heads. Reading
+// those of a large group would saturate it again, so that a few joins in each second would keep it saturated.
 func (h *heads) postpone(topic string) {
 	group := ring.Group(topic)
 	if len(h.postponed[group]) >= maxPostponed {

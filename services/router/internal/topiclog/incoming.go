@@ -138,8 +138,8 @@ func (in *incoming) confirmNoLog(topic string) bool {
 	return len(unresponsive) == 0 && in.config.Members.Yielded(in.config.Now())
 }
 
-// handle records a peer's responses that it has no logs left, or none of one topic. Such a note without a topic reports
-// that its transfer goes on.
+// handle records a peer's responses that it has no logs left, or none of one topic. The latter is the note Absent,
+// whose value is the round of the query. Without a topic, that note reports that the peer's transfer goes on.
 func (in *incoming) handle(from string, m *meshv1.PeerRequest) {
 	if round := m.GetNoHistories(); round != 0 {
 		in.source(from).responded = round

@@ -10,7 +10,7 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
-// window is the size of the logs that one peer may not have confirmed, in bytes. Publishes
+// window limits the size of the logs that one peer has not confirmed yet, in bytes. Publishes
 // share the link, and wait behind at most this much.
 const window = 4 << 20
 
@@ -40,7 +40,7 @@ type outgoing struct {
 	refused []*movingLog
 
 	queries  map[string]*meshv1.HistoryQuery // the latest query of each peer, until it is answered
-	reported time.Time                       // when they last heard that the transfer goes on, or there was none
+	reported time.Time                       // when these peers last heard that the transfer goes on, or it was idle
 
 	// progress is when a peer last confirmed a log or a part of one, or no log was waiting for a peer.
 	progress time.Time
@@ -341,7 +341,7 @@ func (o *outgoing) awaitsPeer() bool {
 func (o *outgoing) expire(now time.Time) {
 	extended := o.config.extendWait(KeepTime)
 	if now.Sub(o.progress) >= extended {
-		o.expiredBefore = now.Add(-extended + time.Nanosecond)
+		o.expiredBefore = now.Add(-extended + time.Nanosecond) // includes a log that has waited exactly that long
 	}
 
 	o.dropInFlight(func(l *movingLog) bool {

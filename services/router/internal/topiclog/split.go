@@ -45,11 +45,14 @@ type split struct {
 const wholeGroup = ""
 
 // absence lists the topics in which one router has missed messages.
+//
+// The keys of topics are that list. A value is true if link has carried the topic since its last message, so setting a
+// topic to false adds it to the list, or makes it due again.
 type absence struct {
 	since  time.Time
 	view   uint64                       // the number of the first view without the router
-	knows  []ring.Member                // the routers of that time, which it misses itself if they are gone
-	topics [ring.Groups]map[string]bool // true if link has carried the topic since its last message
+	knows  []ring.Member                // the routers of that time; nil if no newcomer needs the list any more
+	topics [ring.Groups]map[string]bool // by group
 	link   publish.Link                 // the link of the last report; nil before the first one
 }
 
@@ -75,7 +78,8 @@ func (s *split) reassign() {
 	s.report(s.inView)
 }
 
-// coverVisit lists all groups for the absent routers that have never met a departed one.
+// coverVisit lists all groups for the absent routers that have never met a departed one. If they have met it, they
+// notice themselves that it is gone.
 func (s *split) coverVisit(departed ring.Member) {
 	for m, a := range s.absences {
 		reachable := s.config.Peers[m.ID].Link != nil // it sees the departure itself
@@ -137,7 +141,7 @@ func (s *split) meet(peer ring.Member) {
 	hasServed := s.config.Members.Router(peer.ID).GetState() != meshv1.State_STATE_JOINING
 	hasWritten := slices.Max(s.written[:]) > 0
 	if hasServed && hasWritten && s.config.Store == nil {
-		s.absences[peer] = s.groupsSince(1)
+		s.absences[peer] = s.groupsSince(1) // the first view, so all groups that have ever had a message
 	}
 }
 

@@ -65,7 +65,7 @@ func (p *Pool) dial(old *conn) {
 		if err == nil {
 			err = p.arrive(c)
 		}
-		for err != nil && len(p.waiting) > p.dials {
+		for err != nil && len(p.waiting) > p.dials { // the calls that no other dial will serve get the error
 			p.grant(lease{err: err})
 		}
 		p.dialForWaiting()
@@ -74,8 +74,9 @@ func (p *Pool) dial(old *conn) {
 
 // arrive passes a new connection to the waiting calls.
 //
-// One of HTTP/1.1 never waits for its first call. Gunicorn would give it a worker, nginx has another timeout for it,
-// and a Go server that stops leaves it open, but drops its first request.
+// A new connection of HTTP/1.1 is closed if no call waits, because servers treat an unused one differently: Gunicorn
+// gives it a worker, nginx has another timeout for it, and a Go server that stops leaves it open, but drops its first
+// request.
 func (p *Pool) arrive(c *conn) error {
 	p.multiplexed = c.streams != nil
 	needed := len(p.waiting) > 0

@@ -3,6 +3,13 @@
 // A request that crosses the close of its connection fails, and nothing shows whether it was processed. So reuse.go
 // allows only the pauses that all common servers allow, or that this server has stated. take.go gives calls their
 // connections, and dial.go opens them. fast.go speaks http:// with fasthttp, and standard.go https:// with net/http.
+//
+// Terms:
+//
+//   - A pause is the time for which a connection has been idle. A server states its limit in the header Keep-Alive.
+//   - Calls share connections of HTTP/1.1 if they reuse them one after the other. They do so only after the server has
+//     stated a limit, or has kept an idle connection open. Otherwise each call is alone on a new connection.
+//   - A new epoch begins when the open connections become doubtful: after a failure, or a change of certificates.
 package pool
 
 import (
@@ -44,9 +51,9 @@ type Pool struct {
 	ended   []*conn      // unlock closes them
 
 	multiplexed bool        // the backend has chosen HTTP/2 for the latest connection
-	shares      bool        // connections of HTTP/1.1 get further calls
+	shares      bool        // connections of HTTP/1.1 are reused; reuse.go decides that
 	aloneUntil  time.Time   // until then, shares stays false
-	epoch       int         // connections of an earlier one outlast no pause beyond idleTime
+	epoch       int         // connections of an earlier epoch are not reused after a pause of idleTime
 	trusted     *tls.Config // the latest result of cfg.TLS
 }
 
@@ -142,7 +149,7 @@ func (p *Pool) retire(c *conn) {
 	}
 }
 
-// unlock releases mu, and then closes the connections that have ended meanwhile, because TLS can wait to say goodbye.
+// unlock releases mu, and then closes the connections that have ended meanwhile, because closing TLS can block.
 func (p *Pool) unlock() {
 	ended := p.ended
 	p.ended = nil

@@ -93,7 +93,7 @@ func (p *Pool) record(l lease, r result, abandoned bool, now time.Time) {
 	// A server that stops can leave its other connections open without serving them.
 	p.shares = false
 	p.retireReady()
-	if c.served == 2 && c.stated == 0 {
+	if c.served == 2 && c.stated == 0 { // the first reuse has failed, so the server may close after each response
 		p.aloneUntil = now.Add(aloneTime)
 	}
 }
@@ -101,15 +101,15 @@ func (p *Pool) record(l lease, r result, abandoned bool, now time.Time) {
 // share lets calls reuse the connections of HTTP/1.1, unless that has lately cost a request.
 func (p *Pool) share(now time.Time) { p.shares = !now.Before(p.aloneUntil) }
 
-// keepsNoMore reports whether a connection of HTTP/1.1 must end with its call. Until calls share connections, one is
-// enough to see whether the server keeps it.
+// keepsNoMore reports whether a connection of HTTP/1.1 must end with its call. Until calls share connections, the
+// pool needs only one idle connection, on which [Pool.sweep] sees whether the server keeps it open.
 func (p *Pool) keepsNoMore(now time.Time) bool {
 	return !p.shares && (len(p.ready) > 0 || now.Before(p.aloneUntil))
 }
 
 // closedByServer retires a connection that has failed its check.
 func (p *Pool) closedByServer(c *conn) {
-	if c.streams == nil && c.served == 1 {
+	if c.streams == nil && c.served == 1 { // the server has closed it after its first response
 		p.shares = false
 	}
 	p.retire(c)

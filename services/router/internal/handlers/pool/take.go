@@ -112,7 +112,8 @@ func (p *Pool) take(c *conn, now time.Time) (_ lease, taken bool) {
 
 // offer gives a connection to as many waiting calls as it can take, and keeps it ready if it can take later ones.
 func (p *Pool) offer(c *conn, now time.Time) {
-	needed := len(p.waiting) > 0 // otherwise its next call may follow a long pause, and accept its age
+	// An old connection stays if no call waits, because a call after a long pause may still use it; see [conn.old].
+	needed := len(p.waiting) > 0
 	if c.retired || p.open.Err() != nil || needed && p.expired(c, now) {
 		p.retire(c)
 		return

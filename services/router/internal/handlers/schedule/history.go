@@ -53,8 +53,8 @@ type history struct {
 	latest, previous period
 	began            time.Time // of latest
 
-	// A failure concerns only some calls if the backend then answers one that it already had.
-	refusedAt, droppedAt time.Time    // of the latest such push; refusedAt needs a second caller
+	// If the backend answers a call that was sent before one of these times, it has served others during that failure.
+	refusedAt, droppedAt time.Time    // when it last refused the pushes of two callers in a row, or dropped a push
 	refusedCaller        turns.Caller // of the latest refused push, without the user if it has a tenant
 	refusedCallerAt      time.Time
 }

@@ -55,8 +55,10 @@ type Decision struct {
 // Scheduler schedules the calls of one router to one handler. A call waits until a place is free, and has that place
 // until [Scheduler.Done], even if it is late. A Scheduler is not safe for concurrent use.
 //
-// Many backends finish a request that is closed. If its retries were closed too, their work would pile up until no call
-// ends in time. So a call that [Call.Repeats] enters the queue only while it could stay open after its timeout.
+// A late call is a push that stays open after its timeout; see [Scheduler.Outlast]. Any other call is closed then, but
+// many backends still finish its work. If its retries were closed too, that work would pile up until no call ends in
+// time. So a call that [Call.Repeats] first waits in held. It enters the queue only while slow is less than half of the
+// places, so that it could stay open after its timeout.
 type Scheduler struct {
 	limits    Limits
 	queue     turns.Queue[*Call]
@@ -65,7 +67,7 @@ type Scheduler struct {
 
 	open, openBytes int
 	late            int            // of the open calls
-	lateOf          map[string]int // by their users, across tenants; it has no zero counts
+	lateOf          map[string]int // the late calls by user, across tenants; it has no zero counts
 	slow            int            // retried pushes that are late, or that repeat and have left held
 
 	// No call is sent or refused because of these.
@@ -166,7 +168,7 @@ func (s *Scheduler) setSlow(c *Call, slow bool) {
 	c.slow = slow
 }
 
-// meanOf is the number of calls that the mean duration mostly consists of.
+// meanOf smooths the mean duration: it is a moving average, in which each call has the weight 1/meanOf.
 const meanOf = 16
 
 // Done frees the place of a call. After Busy, it returns the time after which the caller should try again.
