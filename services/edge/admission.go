@@ -36,8 +36,8 @@ type admission struct {
 	disconnects admit.Disconnects
 }
 
-// newAdmission returns the admission for a limit of memory, which is 0 if unknown. Held refusals leave a tenth of the
-// connections free, so that they never make the edge full.
+// newAdmission returns the admission for a limit of memory, which is 0 if unknown. The lobby delays a refusal only
+// while a tenth of the connections is free, so that delayed refusals never make the edge full.
 func newAdmission(cfg Config, memory uint64, connections func() (now, limit int), started time.Time) *admission {
 	const share, most = 8, 512 << 20
 	bytes := int(min(cmp.Or(memory/share, most), most))
@@ -80,7 +80,7 @@ func (p *mountServer) authorize(ctx context.Context, r *transport.Request) (prot
 	if p.edge.cfg.TraceClients {
 		ctx = monitor.ClientTrace(ctx, r)
 	}
-	within := telemetry.Bytes(ctx)
+	traceContext := telemetry.Bytes(ctx)
 
 	var span *monitor.ConnectSpan
 	if p.current().CallsHandler() {
@@ -89,22 +89,24 @@ func (p *mountServer) authorize(ctx context.Context, r *transport.Request) (prot
 	}
 
 	client, refusal := p.decide(ctx, r)
-	client.Trace = within
+	client.Trace = traceContext
 	if span != nil {
 		span.Finish(client, refusal)
 	}
 	return client, refusal
 }
 
-// decide refuses a request above the memory of the lobby at once.
+// decide applies the rules of the mount and the connection limit of the user. A request that may have to wait needs
+// memory in the lobby, and is refused at once if there is none. If a refusal names a time to retry, and the client
+// would ignore that time, decide delays the refusal.
 func (p *mountServer) decide(ctx context.Context, r *transport.Request) (protocol.Hello, backoff.Refusal) {
-	kind := transport.TraitsOf(r.Transport)
+	traits := transport.TraitsOf(r.Transport)
 	e := p.edge
 	began := time.Now()
-	follows := r.Params.Has(backoff.Param) || r.Params.Has(rights.IdentifyParam)
+	waitsByItself := r.Params.Has(backoff.Param) || r.Params.Has(rights.IdentifyParam)
 	r.Params.Del(backoff.Param)
 
-	// Nothing else makes a request wait.
+	// A request waits for the connect handler, or for the other connections of its user to answer a ping.
 	mayWait := p.current().CallsHandler() || e.current().MaxConnectionsPerUser > 0
 	if mayWait {
 		cost := e.admission.costOf(r)
@@ -112,19 +114,21 @@ func (p *mountServer) decide(ctx context.Context, r *transport.Request) (protoco
 		if !entered {
 			e.rejected.Add(ctx, "handshakes_waiting", "socket refused", "mount", p.path, "detail", "too many clients wait for the connect handler")
 			return protocol.Hello{}, backoff.Refusal{
-				Status: http.StatusTooManyRequests, Body: channel.ErrOverloaded.Error(), RetryAfter: backoff.Soon(), Follows: follows,
+				Status: http.StatusTooManyRequests, Body: channel.ErrOverloaded.Error(),
+				RetryAfter: backoff.Soon(), Follows: waitsByItself,
 			}
 		}
 		defer e.admission.lobby.Leave(cost)
 	}
 
 	client, refusal := p.authorizer.Admit(ctx, r)
-	r.AllHeaders = nil
-	if kind.OneWay && client.Grant != nil { // the other parameters become those of its joins
+	r.AllHeaders = nil // Only the decision needs them, and the request may stay in memory.
+
+	if traits.OneWay && client.Grant != nil { // the other parameters become those of its joins
 		r.Params.Del(p.current().TokenParam)
 	}
 
-	if refusal.Status == 0 && kind.Stays {
+	if refusal.Status == 0 && traits.Stays {
 		hasRoom := e.admission.users.MakeRoom(ctx, client.SocketUser())
 		if !hasRoom {
 			p.recordTooMany(ctx, client.SocketUser())
@@ -135,10 +139,10 @@ func (p *mountServer) decide(ctx context.Context, r *transport.Request) (protoco
 		return client, refusal
 	}
 
-	if kind.Impatient && !follows {
+	if traits.Impatient && !waitsByItself {
 		return protocol.Hello{}, e.admission.lobby.Hold(ctx, refusal, began)
 	}
-	refusal.Follows = follows
+	refusal.Follows = waitsByItself
 	return protocol.Hello{}, refusal
 }
 

@@ -30,8 +30,8 @@ type balancing struct {
 	loops       *proc.Loops
 	unreachable func() (routers []string, changed time.Time)
 
-	// discovered is when a presence instance last reported that it sends the weight to load balancers; nil for never.
-	discovered atomic.Pointer[time.Time]
+	// weightSent is when a presence instance last reported that it sends the weight to load balancers; nil for never.
+	weightSent atomic.Pointer[time.Time]
 }
 
 // handleReportResponse processes the response of a presence instance to a load report.
@@ -39,7 +39,7 @@ func (b *balancing) handleReportResponse(from string, r *meshv1.ReportResponse) 
 	now := time.Now()
 	b.hints.Take(from, r, now)
 	if r.GetPolled() { // A load balancer such as Envoy gets the weights from this instance, not from the agent port.
-		b.discovered.Store(&now)
+		b.weightSent.Store(&now)
 	}
 	b.followHints()
 }
@@ -76,28 +76,28 @@ func (b *balancing) agentStatus(now time.Time) agentStatus {
 		return agentStatus{since: since}
 	}
 
-	changed, full := b.overload.status()
+	overloadChanged, full := b.overload.status()
 	if full == nil {
 		full = b.loops.Check() // a stuck edge accepts no clients either
 	}
 	if full != nil {
 		// The planner moves clients away from edges with the minimum weight.
-		return agentStatus{weight: hints.MinWeight, since: changed, full: true}
+		return agentStatus{weight: hints.MinWeight, since: overloadChanged, full: true}
 	}
 
 	// The advised weight has applied only since the last drain or overload ended.
-	if changed.After(since) {
-		since = changed
+	if overloadChanged.After(since) {
+		since = overloadChanged
 	}
 
 	advice := b.hints.Advice(now)
 	status := agentStatus{weight: advice.Weight, since: advice.Since}
-	unreachable, changed := b.unreachable()
+	unreachable, reachChanged := b.unreachable()
 	if len(unreachable) > 0 {
 		status.weight = max(status.weight/partlyServing, hints.MinWeight)
 	}
 
-	for _, change := range []time.Time{since, changed} {
+	for _, change := range []time.Time{since, reachChanged} {
 		if change.After(status.since) { // the previous weight was different
 			status.since = change
 		}
@@ -106,7 +106,7 @@ func (b *balancing) agentStatus(now time.Time) agentStatus {
 }
 
 // partlyServing divides the weight of an edge that cannot reach a router, because the
-// topics of this router fail there. The ratio of the weights does not change: if no edge
+// topics of this router fail there. Dividing keeps the ratio between such edges: if no edge
 // can reach the router, new clients are distributed as before.
 const partlyServing = 10
 
@@ -116,7 +116,7 @@ func (b *balancing) weightRead() (at time.Time, ok bool) {
 	if b.agent != nil {
 		at, ok = b.agent.Polled()
 	}
-	if sent := b.discovered.Load(); sent != nil && sent.After(at) {
+	if sent := b.weightSent.Load(); sent != nil && sent.After(at) {
 		return *sent, true
 	}
 	return at, ok

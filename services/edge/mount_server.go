@@ -24,7 +24,7 @@ import (
 // mountServer serves one mount.
 type mountServer struct {
 	path       string
-	index      int // in [Edge.mounts]
+	index      int // in the mounts of [clients] and of [settings]
 	edge       *Edge
 	authorizer *admit.Authorizer
 	sessions   *session.Shared
@@ -94,7 +94,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 // admit implements [transport.Admit].
 func (p *mountServer) admit(ctx context.Context, r *transport.Request) (func(transport.Conn) transport.Handler, backoff.Refusal) {
 	mark := p.edge.admission.disconnects.Mark()
-	rules := p.edge.current()
+	admitted := p.edge.current()
 	left, wasMoved := takeDeparture(r.Params)
 	client, refusal := p.authorize(ctx, r)
 	if refusal.Status != 0 {
@@ -117,13 +117,15 @@ func (p *mountServer) admit(ctx context.Context, r *transport.Request) (func(tra
 			}
 		}
 		client.Deflate = c.Deflates()
-		return p.open(c, client, mark, rules)
+		return p.open(c, client, mark, admitted)
 	}, refusal
 }
 
-// open creates the session of a client whose admission began at mark. A disconnect either
-// precedes the second check, or finds the session. The first check only prevents that a banned
-// user is reported as online. The same holds for a reload since the settings of the admission.
+// open creates the session of a client. mark and admitted are the position in the list of disconnects and the settings
+// at the start of its admission.
+//
+// A disconnect or a reload during the admission has found no session, so open checks for both after it has attached
+// the session. The additional check before that only prevents that a banned user is reported as online.
 func (p *mountServer) open(c transport.Conn, client protocol.Hello, mark admit.Mark, admitted *settings) transport.Handler {
 	disconnected := p.closeIfDisconnected(c, client, mark)
 	if disconnected {

@@ -14,9 +14,9 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/transport"
 )
 
-// Clients that have to join or connect again do so one after the other, so that handlers see no
-// burst. They wait for slow handlers as far as the total time allows, because their old rules apply
-// meanwhile. With many clients, the interval shrinks to keep that time.
+// Clients that have to join or connect again do so one after the other, one per redecideInterval, so that handlers see
+// no burst. Their old rules apply meanwhile, so all of them must be done within redecideTime. They wait for slow
+// handlers only as far as that time allows, and the interval shrinks if there are many clients.
 const (
 	redecideInterval = 10 * time.Millisecond
 	redecideTime     = time.Minute
@@ -25,8 +25,9 @@ const (
 // review applies changed rules and keys to the open connections. It visits one connection at a
 // time, and holds no lock that deliveries need.
 //
-// What is no longer allowed ends at once. A connection that needs a new decision waits in outdated, and only Run
-// removes it from there. So does a suspended one, whose turn closes it.
+// What is no longer allowed ends at once. A connection is outdated if its client has to join or connect again before
+// the new rules can decide. It waits in the queue outdated until Run gives it its turn, which ends the affected
+// channels or the socket. Suspended connections (suspend.go) wait in the same queue, and their turn closes them.
 type review struct {
 	edge *Edge
 	wake chan struct{} // capacity one: outdated has a new element
@@ -87,6 +88,8 @@ func (r *review) one(c transport.Conn, change session.Change) (outdated bool) {
 	return r.session(c, s, change)
 }
 
+// session applies the current rules to the socket and then to its channels. With change.Rejoin, it ends what is
+// outdated. Otherwise it only reports whether anything is.
 func (r *review) session(c transport.Conn, s *session.Session, change session.Change) (outdated bool) {
 	info := c.Info()
 	mount := r.edge.clients.mountAt(info.Mount)
@@ -106,6 +109,7 @@ func (r *review) session(c transport.Conn, s *session.Session, change session.Ch
 	return mustRejoin || standing == admit.Undecided
 }
 
+// postpone queues connections for their turn. Each new one restarts the deadline of the whole queue.
 func (r *review) postpone(outdated ...transport.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -123,7 +127,7 @@ func (r *review) postpone(outdated ...transport.Conn) {
 	wait.Wake(r.wake)
 }
 
-// closeInTurn adds suspended clients.
+// closeInTurn queues suspended clients.
 func (r *review) closeInTurn(clients []suspension) {
 	conns := make([]transport.Conn, len(clients))
 	r.mu.Lock()

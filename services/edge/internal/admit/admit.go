@@ -45,7 +45,7 @@ type Backend interface {
 type Deps struct {
 	Mount    string         // path of the mount, for logs and metrics
 	Tokens   session.Tokens // nil if Skein checks no tokens
-	Backend  Backend        // required if [Config.AsksHandler] returns true
+	Backend  Backend        // required if [Config.CallsHandler] returns true
 	Refusals *Refusals
 	Rejected *steps.Recent   // counts and logs rejected clients; may be nil
 	Endings  session.Endings // receives the rejections of known users; may be nil
@@ -81,14 +81,14 @@ func (g *Authorizer) Admit(ctx context.Context, r *transport.Request) (protocol.
 	return judge{g, g.rules()}.admit(ctx, r)
 }
 
-// judge decides about one request, with the rules of its beginning.
+// judge decides about one request, with the rules that applied when the request began.
 type judge struct {
 	*Authorizer
 	*Rules
 }
 
 func (g judge) admit(ctx context.Context, r *transport.Request) (protocol.Hello, backoff.Refusal) {
-	identifies := r.Params.Has(rights.IdentifyParam)
+	identifies := r.Params.Has(rights.IdentifyParam) // The client wants to learn its user, or why it is rejected.
 	expected := takeExpectation(r.Params)
 	client, v := g.decide(ctx, r)
 	client.Expected = expected
@@ -127,7 +127,8 @@ func (g judge) admit(ctx context.Context, r *transport.Request) (protocol.Hello,
 		}
 		return protocol.Hello{}, v.refusal
 	}
-	// After repeated rejections, the client gets only the status, which costs least.
+	// With ExplainRejections, the client gets a socket that only tells it the reason. After repeated rejections, it
+	// gets only the status, which costs least.
 	if g.config.ExplainRejections && v.outcome.isDecision() && v.refusal.After == 0 {
 		return protocol.Hello{Version: r.Version, Rejected: cmp.Or(v.refusal.Body, "rejected")}, backoff.Refusal{}
 	}
@@ -153,8 +154,8 @@ func unavailable(o outcome, detail error) decision {
 	return decision{o, backoff.Refusal{Status: http.StatusServiceUnavailable}, detail}
 }
 
-// unanswered returns the decision after a call of the handler has failed. Load balancers repeat
-// status 503 at other edges, which would call the same handler. So only a fault of this edge has it.
+// unanswered returns the decision after a call of the handler has failed. Load balancers retry a request with
+// status 503 at other edges, which would call the same handler. So only a fault of this edge results in 503.
 func unanswered(ctx context.Context, err error) decision {
 	wait := cmp.Or(queue.RetryAfter(err), backoff.Soon())
 	switch {
@@ -230,10 +231,10 @@ func (g judge) checkUser(client protocol.Hello) decision {
 	return forbid(userUnexpected, detail).because(err)
 }
 
-// mayOmit reports whether a client can connect without the grant that err denies
-// it. A handler cannot distinguish a client with an expired token from one without a
-// token, because it receives no claims from either. So it decides only about
-// clients without a token, and about tokens that Skein does not check.
+// mayOmit reports whether a client can connect although the check of its token has failed with err.
+// A handler cannot distinguish a client with an expired token from one without a token, because it
+// receives no claims from either. So the handler decides only about clients without a token, and about
+// tokens that Skein does not check.
 func (g judge) mayOmit(err error, sent credentials) bool {
 	switch g.config.Connect {
 	case ConnectToken:

@@ -75,6 +75,8 @@ func parseOrigins(words []string) (*origins, error) {
 	return o, errors.Join(errs...)
 }
 
+// add parses one origin of the option. A scheme without a host, such as file://, must match exactly. Everything else
+// becomes a pattern, in which * can stand for the subdomains, for the port, or for the host of a non-web scheme.
 func (o *origins) add(word string) error {
 	text, anyPort := strings.CutSuffix(strings.TrimSuffix(word, "/"), ":*")
 	at, ok := parseSite(text)

@@ -1,13 +1,13 @@
 // Package callout calls handlers for an edge. It implements [session.Backend], and
 // decides about connections and origins for package admit. It passes each call to
-// the router that owns the topic, or else at any router. The router calls the backend.
+// the router that owns the topic, or else to any router. The router calls the backend.
 //
 // Each call is a job (job.go) in a pool, which limits the calls in progress and queues the others. Each
 // namespace has its own pool, so that a slow backend does not delay other namespaces. Leave events have
 // a separate one, because no client waits for them.
 //
-// The routers decide how many calls a backend gets. The queues here only bound memory, and have the
-// order of the routers' queues.
+// The routers decide how many calls a backend gets. The queues here only bound memory, and order their
+// calls by the same rules as the routers' queues.
 package callout
 
 import (
@@ -159,7 +159,8 @@ func (c *Callout) Follow(cfg live.Value[Config]) { c.cfg = cfg }
 // what a router charges for a small call, because several edges share the queue of that router.
 const callMemory = 32 << 10
 
-// callLimits passes on as many calls as have a share of the memory. The others wait here, where they need far less.
+// callLimits returns how many calls of a pool may be in progress, and the size of its queue in bytes. Each call in
+// progress counts as callMemory. Further calls wait in the queue, where they need far less memory.
 func (c *Callout) callLimits() (calls, room int) {
 	room = c.cfg().WaitBytes
 	return max(room/callMemory, 1), room
@@ -286,7 +287,7 @@ type callSpec struct {
 	topic     string // empty for connections
 	pool      *pool
 	ctx       context.Context // of the waiting caller; nil if the call must complete without it
-	patience  time.Duration   // in the queue
+	patience  time.Duration   // maximum wait in the queue
 	timeout   time.Duration   // begins when it leaves the queue
 	cost      int             // beside its request, in bytes
 	trace     []byte          // trace context; may be nil
@@ -329,7 +330,7 @@ func (c *Callout) within(o callSpec) (context.Context, context.CancelFunc) {
 	}
 }
 
-// sampling keeps a call from being sampled again, after its connect, join or push was not.
+// sampling prevents that a call begins a trace of its own if its connect, join or push was not sampled.
 func (o callSpec) sampling(ctx context.Context) context.Context {
 	if o.root {
 		return ctx

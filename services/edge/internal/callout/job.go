@@ -20,8 +20,9 @@ import (
 // job is a call from its arrival until its outcome. Its pool calls either refuse or start. After start, the job
 // makes an attempt, which tries one router after the other until one may have called the handler.
 //
-// No goroutine waits for a job, except while it sleeps. Each step passes it on as its last action, so it needs no
-// lock. It never finishes within start, or a queue of failing jobs would become one deep recursion.
+// A job has a goroutine only while it waits for a router or for a retry. Each step starts the next one as its last
+// action, so the job needs no lock. It never finishes within start: finishing starts the next job, so a queue of
+// failing jobs would become one deep recursion. That is why some steps continue with a go statement.
 type job struct {
 	callSpec
 
@@ -70,7 +71,7 @@ func (c *Callout) tracedWait(o callSpec) context.Context {
 	return telemetry.Context(c.runCtx, o.trace)
 }
 
-// longWait is the time in the queue of the edge from which operators learn of it.
+// longWait is the time in the queue from which a wait is reported to operators.
 const longWait = time.Second
 
 // endWait reports the time in the queue to operators, and returns it. refusal is nil if the job starts.
@@ -98,6 +99,7 @@ func (j *job) start() {
 	waited := j.endWait(nil)
 	j.watch.starts()
 
+	// The router subtracts this wait from the time that it allows, except for a call for which no client waits.
 	if !j.Outlives {
 		j.call.Waited = waited
 	}
@@ -113,7 +115,7 @@ func (j *job) attempt() {
 	}
 
 	if j.checkDisconnects() != nil {
-		go j.awaitReturn()
+		go j.awaitReturn() // See disconnects.go.
 		return
 	}
 	j.callRouters()
@@ -169,7 +171,7 @@ func (j *job) proceed(sent bool, err error) {
 	j.finish(err)
 }
 
-// repeatLater lets a refusal only delay a call for which no client waits.
+// repeatLater retries a leave that was refused as overloaded. No client waits for it, or would retry it.
 func (j *job) repeatLater(refusal error) {
 	backoff := wait.Backoff{First: leavePause, Max: maxLeavePause, Failures: j.repeats}
 	pause := max(callstream.RetryAfter(refusal), backoff.Next())

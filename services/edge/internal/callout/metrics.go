@@ -179,7 +179,8 @@ func (w watch) ends(ctx context.Context, o outcome) {
 	w.durations[w.namespace].Record(took)
 }
 
-// held ends a request that has no outcome yet. Otherwise one slow push would count as a timeout every few seconds.
+// held ends a call without an outcome, because the router has held the push back and the session will ask again; see
+// [Callout.isHeld]. Otherwise one slow push would count as a timeout every few seconds.
 func (w watch) held() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

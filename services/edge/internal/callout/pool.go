@@ -16,7 +16,8 @@ const (
 	maxRetry = time.Minute
 )
 
-// retryStep is the fewest queued jobs that add minRetry to that time.
+// The time until a retry grows by minRetry for every retryStep queued jobs, or for every full set of running jobs if
+// the pool runs more than that.
 const retryStep = 512
 
 // pool runs a limited number of jobs at the same time. The remaining jobs wait for their turn. It starts and
@@ -35,7 +36,7 @@ type pool struct {
 	closed  bool
 }
 
-// maxRunning is the size that running jobs may have beside a full queue, in bytes.
+// maxRunning is the memory for running jobs in addition to the queue, in bytes. A larger queue raises it to its size.
 const maxRunning = 2 * DefaultWaitBytes
 
 // submit starts, queues or refuses a job. It may refuse others to make room.
@@ -48,11 +49,11 @@ func (l *pool) submit(e *turns.Entry[*job]) {
 	}
 
 	limit, room := l.limits()
-	large := e.Bytes > room/limit
+	large := e.Bytes > room/limit // It exceeds the average share of a running job.
 	fits := l.bytes+l.waiting.Bytes()+e.Bytes <= room+max(room, maxRunning)
 	var admitted, refused []*job
 	switch {
-	// Small jobs need no room, so that a few large ones that hang do not block the namespace.
+	// Only large jobs must fit, so that a few large ones that hang do not block the namespace.
 	case l.working > 0 && large && !fits:
 		refused = append(refused, e.Value)
 	case l.working < limit && l.waiting.Len() == 0:
@@ -65,7 +66,7 @@ func (l *pool) submit(e *turns.Entry[*job]) {
 		for l.waiting.Len() > 1 && l.waiting.Bytes() > room {
 			refused = append(refused, l.waiting.Shed().Value)
 		}
-		l.watch()
+		l.setTimer()
 	}
 	l.unlockAndRefuse(refused)
 
@@ -100,8 +101,8 @@ func (l *pool) finished(e *turns.Entry[*job]) {
 	}
 }
 
-// watch sets the timer for the next job that expires. The caller holds mu.
-func (l *pool) watch() {
+// setTimer sets the timer for the next job that expires. The caller holds mu.
+func (l *pool) setTimer() {
 	at := l.waiting.Expiry()
 	firesInTime := !l.expires.IsZero() && !at.Before(l.expires)
 	if at.IsZero() || firesInTime {
@@ -126,7 +127,7 @@ func (l *pool) expire() {
 	}
 
 	l.expires = time.Time{}
-	l.watch()
+	l.setTimer()
 	l.unlockAndRefuse(refused)
 }
 
@@ -146,7 +147,8 @@ func (l *pool) unlockAndRefuse(refused []*job) {
 	}
 }
 
-// refusedByRouter returns the error for a refusal with a time. That is 0 for a call that exceeds a limit of size.
+// refusedByRouter returns the error for a call that a router has refused. after is the router's time until a retry,
+// which is 0 for a call that exceeds a size limit.
 func refusedByRouter(after time.Duration) error {
 	if after == 0 {
 		return spread(minRetry)

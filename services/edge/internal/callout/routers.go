@@ -63,7 +63,8 @@ func (r *routers) await(ctx context.Context, topic string) []cluster.Member {
 }
 
 // candidates returns the routers for a call about a topic, in the order in which to try
-// them.
+// them: the owner first, and then the others in round-robin order. Apart from the owner, routers that are not
+// ready are used only if none is ready.
 func (r *routers) candidates(topic string) []cluster.Member {
 	all, owner := r.source.Routers(), ""
 	if topic != "" {
@@ -83,6 +84,7 @@ func (r *routers) candidates(topic string) []cluster.Member {
 
 	if others := all[first:]; len(others) > 1 {
 		turn := int(r.turn.Add(1) % uint64(len(others))) //nolint:gosec // less than a length
+		// This is no swap. It can overwrite routers, but at most two are returned.
 		others[0], others[1] = others[turn], others[(turn+1)%len(others)]
 	}
 	return all[:min(attempts, len(all))]

@@ -48,7 +48,7 @@ func (Phoenix) Join(ns *namespace.Namespace, name string, params protocol.Payloa
 		r.Resume.Latest = ns.Replay
 		r.Format.Cursor = r.Resume.Form.InRef()
 	case bytes.Contains(params.Data, []byte(`"_skein"`)): // the search avoids parsing the parameters of plain joins
-		// Other clients take any _skein in the reply for the sign of a history.
+		// Only streams and Skein's packages may get _skein in this reply. Others would infer a history from it.
 		r.Refetches = socket.Version == phx.Stream || namesConnections(phx.Members(params.Data, "_skein")[0])
 	}
 	return r, nil
@@ -60,6 +60,8 @@ func namesConnections(request []byte) bool { return phx.Members(request, "connec
 // maxEarlier is the maximum size of the list of earlier connections, in bytes of JSON.
 const maxEarlier = 1024
 
+// readCursor reads the join parameter _skein, whose shape selects how the client receives positions. It is either a
+// string with the cursor, or an object with the cursor in "since" and optionally the client's earlier "connections".
 func readCursor(request []byte) (r protocol.Resume) {
 	switch {
 	case bytes.HasPrefix(request, []byte(`"`)):

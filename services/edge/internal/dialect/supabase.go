@@ -99,7 +99,7 @@ func readReplay(option []byte, latest int) protocol.Resume {
 		return r
 	}
 
-	r.From = since * 1000
+	r.From = since * 1000 // From is in microseconds.
 	r.Latest = defaultReplay
 	if limit, err := strconv.Atoi(string(values[1])); err == nil {
 		r.Latest = min(max(limit, 1), maxReplay)

@@ -141,7 +141,7 @@ func (c Cause) String() string { return [causeCount]string{"stop", "order"}[c] }
 //
 //   - It waits for load balancers until [Config.Delay] has passed. There is no sweep yet.
 //   - It rejects new clients, and a sweep closes the connections.
-//   - It waits for the work that they have left behind, since the time emptied.
+//   - It waits for the work that they have left behind. The field emptied has the start of this wait.
 //   - It is empty, and stays so until the drain is cancelled.
 //
 // A drain can be cancelled and another one started between two steps. Drains have numbers, so that the new one does
@@ -165,20 +165,20 @@ type Drain struct {
 	prepared *solo.Process // set by [Drain.Prepare]
 
 	// Owned by Run.
-	moves    *line
-	recycles *line
-	sweep    *sweep    // nil while no drain closes connections
-	drain    uint64    // number of the drain that the sweep belongs to
-	swept    time.Time // start of the first sweep of this drain
-	deadline time.Time // for the last disconnect of this drain
-	emptied  time.Time // since when the drain waits for work; zero before
-	empty    bool      // the drain is complete
-	closed   bool      // the listener is closed
-	noted    time.Time // last time when the progress was logged
+	moves          *line
+	recycles       *line
+	sweep          *sweep    // nil while no drain closes connections
+	drain          uint64    // number of the drain that the sweep belongs to
+	swept          time.Time // start of the first sweep of this drain
+	deadline       time.Time // for the last disconnect of this drain
+	emptied        time.Time // since when the drain waits for work; zero before
+	empty          bool      // the drain is complete
+	listenerClosed bool      // the listener is closed; see work.go
+	logged         time.Time // last time when the progress was logged
 
-	stopped bool          // the context has ended
-	solo    *solo.Process // the value of prepared at that time
-	limited bool          // the time for the responses of clients has begun
+	stopped          bool          // the context of Run has ended
+	solo             *solo.Process // the value of prepared at that time; nil unless this is the only edge
+	closeWaitLimited bool          // [Drain.limitCloseWait] has started its timer
 }
 
 // New returns the drain of a serving edge. cfg must be valid.
@@ -212,7 +212,7 @@ func (d *Drain) Draining() (draining bool, since time.Time) {
 	return d.draining(), d.since
 }
 
-// draining must be called with mu held.
+// draining reports whether any cause is set. The caller holds mu.
 func (d *Drain) draining() bool { return d.causes != [causeCount]bool{} }
 
 // Set starts a drain for a cause, or cancels it.
@@ -270,7 +270,7 @@ func (d *Drain) Run(ctx context.Context) error {
 
 		wait := d.step(time.Now())
 		d.limitCloseWait()
-		if stop == nil && d.empty {
+		if stop == nil && d.empty { // stop is nil once ctx has ended.
 			return nil
 		}
 		next.Reset(wait)
@@ -385,11 +385,13 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 		}
 		d.deps.Refuse(true)
 		d.sweep = d.sweepAll(now, *d.cfg())
-		d.swept, d.noted = now, now
+		d.swept, d.logged = now, now
 		d.deadline = now.Add(d.cfg().longest())
 	case d.sweep.over() && d.deps.Open() > 0: // they were opened while the drain started
-		left := max(d.deadline.Sub(now), 0)
-		d.sweep = d.sweepAll(now, Config{Spread: min(d.cfg().Spread, left), Deadline: left, Timeout: d.cfg().Timeout})
+		timeLeft := max(d.deadline.Sub(now), 0)
+		d.sweep = d.sweepAll(now, Config{
+			Spread: min(d.cfg().Spread, timeLeft), Deadline: timeLeft, Timeout: d.cfg().Timeout,
+		})
 	}
 
 	if stops {
@@ -409,8 +411,8 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 		}
 	}
 
-	if now.Sub(d.noted) >= time.Second {
-		d.noted = now
+	if now.Sub(d.logged) >= time.Second {
+		d.logged = now
 		pace := d.Pace(now)
 		d.deps.Log.Info("draining", "connections", left, "calls", d.work(),
 			"limit", pace.Limit.String(), "handler", pace.Handler)
@@ -418,7 +420,8 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 	return tick
 }
 
-// sweepOne closes a connection of a drain, unless it has time to wait for a handler.
+// sweepOne closes a connection of a drain. It returns false instead if a handler has no room for the client, and the
+// sweep still has time to wait.
 func (d *Drain) sweepOne(now time.Time, c Conn) bool {
 	handler, ok := d.admit(c)
 	if !ok && d.sweep.canWait() {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxWait is the time in a handler's queue at which moves stop. They match the capacity at a
-	// second less, and settle there.
+	// maxWait is the time in a handler's queue at which moves stop. Their rate equals the handler's capacity
+	// when the wait is one second shorter, so the wait settles there; see [budget.share].
 	maxWait = 1500 * time.Millisecond
 	// firstRate is where the ramp starts, in calls per second of all moving edges.
 	firstRate = 32
@@ -20,8 +20,8 @@ const (
 	maxSaved = 50 * time.Millisecond
 	// idleTime is the time without a move after which the pacer forgets the handlers.
 	idleTime = 3 * time.Second
-	// memory is the weight of the earlier clients in the average cost of a client.
-	memory = 0.9
+	// smoothing is the weight of the earlier clients in the moving average budget.joins.
+	smoothing = 0.9
 )
 
 // Cost lists the calls that a client causes when it returns: the namespace of each join that calls
@@ -186,7 +186,8 @@ func (b *budget) allows(now time.Time) bool {
 	return !b.refused
 }
 
-// share returns the calls per second that the state of the handler allows this edge.
+// share returns the calls per second that the state of the handler allows this edge. That is the edge's part of the
+// capacity, multiplied by the seconds that the expected wait in the queue stays below maxWait.
 func (b *budget) share() float64 {
 	if b.broken {
 		return 0
@@ -205,6 +206,8 @@ func (b *budget) share() float64 {
 	return capacity / b.edges * max(maxWait.Seconds()-wait, 0)
 }
 
+// charge spends the credit for the calls of a client. If the client also connects through this handler, all but one of
+// its calls are joins, and update their average.
 func (b *budget) charge(c Cost) {
 	calls := b.calls(c)
 	b.credit -= calls
@@ -215,5 +218,5 @@ func (b *budget) charge(c Cost) {
 	if b.joins == 0 {
 		b.joins = calls - 1
 	}
-	b.joins = memory*b.joins + (1-memory)*(calls-1)
+	b.joins = smoothing*b.joins + (1-smoothing)*(calls-1)
 }

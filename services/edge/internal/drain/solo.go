@@ -42,8 +42,8 @@ func (d *Drain) awaitCalls(patience time.Duration) {
 
 // limitCloseWait prevents that a client without a network keeps all others waiting for the next process.
 func (d *Drain) limitCloseWait() {
-	if d.solo != nil && !d.limited && d.sweep != nil && d.sweep.over() {
-		d.limited = true
+	if d.solo != nil && !d.closeWaitLimited && d.sweep != nil && d.sweep.over() {
+		d.closeWaitLimited = true
 		time.AfterFunc(d.solo.CloseWait, d.deps.Abandon)
 	}
 }

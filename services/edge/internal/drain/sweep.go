@@ -18,8 +18,11 @@ const (
 )
 
 // sweep closes all connections at a constant rate: first those without pending requests,
-// then those whose requests were completed in the meantime, and finally the rest. Its clock
-// stands still while a connection waits for a handler, until the rest just fits into the deadline.
+// then those whose requests were completed in the meantime, and finally the rest. These three phases end at first,
+// middle and total, which all count from began.
+//
+// While the next client waits for room at a handler, the clock of the sweep stands still. That uses up slack, which
+// is the time by which the sweep would otherwise end before its deadline.
 type sweep struct {
 	began  time.Time     // moves forward by the time that the sweep has waited
 	first  time.Duration // time until all connections were checked once
@@ -31,10 +34,10 @@ type sweep struct {
 	waiting time.Time     // when the last step had to wait; zero if it did not
 	overdue bool          // it has closed a connection for which the handlers had no room
 
-	count int // length of todo at the start
-	todo  []Conn
-	stuck int // length of busy at the end of middle; 0 before
-	busy  []Conn
+	count int    // length of todo at the start
+	todo  []Conn // not checked yet
+	stuck int    // length of busy at the end of middle; 0 before
+	busy  []Conn // had pending requests at their last check
 
 	skipped int // connections that were busy at their first check
 }
@@ -47,6 +50,7 @@ func newSweep(conns []Conn, cfg Config, now time.Time) *sweep {
 		s.first = min(s.first, time.Duration(len(conns))*tick)
 	}
 
+	// The last two phases share a third of first, or the rest of busyTime if that is more, as far as Spread allows.
 	closing := (min(cfg.Spread, max(s.first*4/3, busyTime)) - s.first) / 2
 	// A call that has just begun gets its timeout, so that its client receives the reply.
 	s.middle = max(s.first+closing, min(cfg.Timeout, cfg.Spread-closing))
@@ -120,6 +124,7 @@ func (s *sweep) closeBusy(spent time.Duration, end func(Conn) bool) bool {
 		s.checkAgain(len(s.busy), end)
 	}
 	if spent < s.middle {
+		// The limit spreads the busy connections evenly over the ticks that remain until middle.
 		_, ok := s.checkAgain(1+int(int64(len(s.busy))*int64(tick)/int64(s.middle-spent)), end)
 		return ok
 	}

@@ -8,7 +8,7 @@ const maxListen = 5 * time.Second
 
 // stopListening closes the listener when it is due.
 func (d *Drain) stopListening(now time.Time) {
-	if d.closed {
+	if d.listenerClosed {
 		return
 	}
 	needed := d.deps.NeedsListener != nil && d.deps.NeedsListener()
@@ -16,7 +16,7 @@ func (d *Drain) stopListening(now time.Time) {
 		return
 	}
 
-	d.closed = true
+	d.listenerClosed = true
 	d.deps.StopListening()
 }
 

@@ -18,8 +18,8 @@ type Form uint8
 // The forms.
 const (
 	NoCursor       Form = iota // the client does not resume
-	CursorInRef                // one later event covers binary and excluded broadcasts, which have no ref
-	CursorVerified             // the same with an immediate event for each, so that the client sees every offset
+	CursorInRef                // in the ref of a broadcast; one later event covers binary and excluded ones
+	CursorVerified             // the same, but each of those gets an event at once, so no offset is skipped
 	CursorInEvent              // an event follows every broadcast, and all refs are null
 )
 
@@ -75,9 +75,9 @@ type Gate struct {
 	replay     *replay          // nil while the channel receives broadcasts as they arrive
 	form       Form
 	open       bool
-	announcing bool
+	announcing bool // the client is owed an event with its position; see [Gate.Announce]
 	lost       bool // a broadcast is missing, and nothing passes any more
-	invalid    bool // the history does not know that
+	invalid    bool // if lost: the history may not show the gap, so the client must drop its cursor
 }
 
 // Overflowed reports whether the buffer of the join has dropped broadcasts.
@@ -138,7 +138,7 @@ func (g *Gate) Idle() bool { return g.open && g.last.Epoch == 0 }
 
 // Receive sends, keeps or drops a live delivery.
 func (g *Gate) Receive(out Outbox, d Delivery) Need {
-	switch follows := g.last.Epoch != 0; {
+	switch followsHistory := g.last.Epoch != 0; {
 	case !g.open:
 		if g.buffer == nil {
 			g.buffer = new(buffer)
@@ -149,11 +149,11 @@ func (g *Gate) Receive(out Outbox, d Delivery) Need {
 			g.buffer.add(d)
 		}
 	case g.lost:
-	case follows && d.At == Unknown:
+	case followsHistory && d.At == Unknown:
 		// The history cannot report this gap, so the client's cursor has to. Without a
 		// position, the broadcast may also repeat one that the client has.
 		return g.lose(true)
-	case follows && d.At.Epoch != 0:
+	case followsHistory && d.At.Epoch != 0:
 		return g.follow(out, d)
 	case d.Latest != 0:
 		out.SendLatest(d.value(out))
@@ -185,6 +185,7 @@ func (g *Gate) follow(out Outbox, d Delivery) Need {
 	return Nothing
 }
 
+// lose enters the final state, which the next [Gate.CatchUp] reports. invalid also invalidates the client's cursor.
 func (g *Gate) lose(invalid bool) Need {
 	g.lost = true
 	g.invalid = invalid

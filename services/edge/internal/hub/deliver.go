@@ -20,14 +20,14 @@ type Format struct {
 // delivers it may use it.
 type Message struct {
 	broadcast channel.Broadcast
-	plain     variant          // the most frequent format: V2, not compressed
-	others    *[others]variant // created for the first subscriber with another format
+	plain     variant                // the most frequent format: V2, not compressed
+	others    *[otherFormats]variant // created for the first subscriber with another format
 }
 
 const (
-	sockets = 4 * int(phx.Versions)
-	formats = sockets + 2 // streams are never compressed
-	others  = formats - 1
+	socketFormats = 4 * int(phx.Versions) // Each version exists with and without Deflate and Cursor.
+	formats       = socketFormats + 2     // Streams exist with and without Cursor, and are never compressed.
+	otherFormats  = formats - 1           // The zero format is Message.plain.
 )
 
 // variant is the frame in one format.
@@ -58,16 +58,18 @@ func (m *Message) Frame(f Format) (wsframe.Frame, bool) {
 	return v.frame, v.state == encoded
 }
 
+// other returns the variant of a format that is not the zero one. The formats of sockets are numbered from 0, and the
+// two of streams follow them. Number 0 is plain, so the index in others is the number minus 1.
 func (m *Message) other(f Format) *variant {
 	if m.others == nil {
-		m.others = new([others]variant)
+		m.others = new([otherFormats]variant)
 	}
 
 	if f.Version == phx.Stream {
 		if f.Cursor {
-			return &m.others[sockets]
+			return &m.others[socketFormats]
 		}
-		return &m.others[sockets-1]
+		return &m.others[socketFormats-1]
 	}
 
 	i := int(f.Version)

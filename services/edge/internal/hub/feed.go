@@ -15,14 +15,14 @@ type feed struct {
 	hub       *Hub
 	shard     *shard
 	topic     *topic
-	delivered int // subscribers of the latest broadcast
-	visits    int // of subscribers, since the caller has taken the lock
+	delivered int // number of subscribers that have received the latest broadcast
+	visits    int // deliveries since the lock was taken; above stepSize, the topic gets a backlog
 
 	began     time.Time // when the first position arrived, if the topic was confirmed before that
 	announced time.Time // when an owner last sent its position without a broadcast
 
-	arrived   channel.Position // the latest one, which may wait for a read
-	held      []held           // in the order of arrival
+	arrived   channel.Position // the latest position from a router; its broadcast may wait for a read
+	held      []held           // in the order of arrival; see held.go
 	heldBytes int
 }
 
@@ -63,8 +63,9 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 	return t.feed.delivered
 }
 
-// beginHistory lets the subscribers that have waited for a history join again. If it replaces one that the edge could
-// not read, the others may have missed the end of that.
+// beginHistory handles the first position of a topic. Subscribers that have waited for a history fail, so that their
+// clients join again and get a cursor. If the epoch differs from that of a feed whose read has failed, all subscribers
+// may have missed the end of the old history, and learn of that gap.
 func (h *Hub) beginHistory(sh *shard, t *topic, epoch uint64) {
 	switch replaced := t.lastEpoch != 0 && t.lastEpoch != epoch; {
 	case replaced:
@@ -100,6 +101,8 @@ func (f *feed) readMissing() {
 	}
 }
 
+// handlePage receives the result of a read. After an error, the topic loses its feed until the next position arrives,
+// subscribers with a cursor fail, and the others are warned.
 func (f *feed) handlePage(p *Page, err error) {
 	defer f.hub.later.run()
 	f.shard.mu.Lock()

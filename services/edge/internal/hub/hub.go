@@ -55,7 +55,7 @@ type Subscriber interface {
 	// are missing. There are no further calls. The subscriber must still call [Hub.Leave].
 	Failed()
 	// Missed reports that broadcasts may be missing, but that the subscriber stays in the topic. It is called only
-	// unless Resumes is set, and can be called after the subscriber has left.
+	// if Resumes is not set, and can be called after the subscriber has left.
 	Missed()
 	// Excludes reports whether b is not for this subscriber. It is called like Deliver, but only if b excludes a
 	// connection or a user.

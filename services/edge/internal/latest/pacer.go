@@ -12,7 +12,8 @@ const Tick = 250 * time.Millisecond
 
 const (
 	// patience is the time for which values wait before newer ones replace them. A fast client needs
-	// less for a burst, and so receives all of it. A client that was behind has to keep up for as long.
+	// less for a burst, and so receives all of it. Once values replace each other, they continue to do so
+	// until the client has kept up for this time.
 	patience = int64(time.Second)
 	// overdue is the time after which some values pass although pongs are missing, or although other
 	// frames keep the send queue busy.
@@ -32,13 +33,14 @@ type Pacer struct {
 
 	since    int64 // when values began to wait
 	released int64 // when a waiting value last entered the send queue, or else since
-	queued   int   // at least the cost of values and pings in the send queue
+	queued   int   // upper bound for the bytes of values and pings in the send queue
 }
 
 // NewPacer returns the pacer of a send queue.
 func NewPacer(out *backlog.Queue) *Pacer { return &Pacer{out: out} }
 
-// Measure makes the pacer send pings. answers is set if the client has answered [Greeting].
+// Measure makes the pacer send pings, whose pongs show how much the client has read. answers is set if the client has
+// answered [Greeting].
 func (p *Pacer) Measure(now int64, answers bool) {
 	p.window = newWindow(now, answers, p.out.Delivered()+p.out.Cost())
 }
@@ -132,6 +134,7 @@ func (p *Pacer) Finish(l backlog.Limits) {
 // Forget removes the waiting values of a channel.
 func (p *Pacer) Forget(o Owner) { p.waiting.Forget(o) }
 
+// mayPass reports whether the client keeps up: the send queue is short, and the window, if it applies, is open.
 func (p *Pacer) mayPass(now int64, l backlog.Limits) bool {
 	room := l.Bytes / 4
 	if p.window.measures(now) {

@@ -23,15 +23,15 @@ type Conn struct {
 	core transport.Duplex
 
 	// Static after construction.
-	server  *Server
-	id      uint64
-	secret  secret
-	mount   string
-	version phx.Version
-	addr    netip.Addr
-	opened  time.Time
-	turn    chan struct{} // contains a token while a POST is the reader
-	nudged  chan struct{} // capacity one; wakes this POST
+	server   *Server
+	id       uint64
+	secret   secret
+	mount    string
+	version  phx.Version
+	addr     netip.Addr
+	opened   time.Time
+	readLock chan struct{} // a lock: it contains a token while a POST delivers its messages
+	nudged   chan struct{} // capacity one; wakes the POST that holds readLock
 
 	poller atomic.Pointer[poller] // the waiting GET, or nil; changed under core.Mu
 
@@ -49,7 +49,7 @@ func newConn(s *Server, mount string, r *transport.Request) *Conn {
 	c := &Conn{
 		server: s, id: r.Connection, secret: newSecret(), mount: mount,
 		version: r.Version, addr: r.Remote.Addr(), opened: now,
-		turn: make(chan struct{}, 1), nudged: make(chan struct{}, 1), seen: now,
+		readLock: make(chan struct{}, 1), nudged: make(chan struct{}, 1), seen: now,
 	}
 	c.core.Init(driver{c})
 	return c

@@ -17,7 +17,8 @@
 //	408  a POST was not completed within the window; some of its messages may be dropped
 //	410  the session does not exist; a GET has opened a new one
 //	413  the POST is too large; none of its messages was handled
-//	429  too many concurrent POSTs of one session; none of its messages was handled
+//	429  too many concurrent POSTs of one session; none of its messages was handled. Or a large POST had to wait
+//	     and found no memory; its first messages may have been handled, and the rest is dropped
 //	500  the session has ended, and the client should connect again
 //
 // [phx.Endings] defines whether a session ends with 410 or 500. It is 410 in the same cases

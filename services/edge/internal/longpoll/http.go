@@ -109,19 +109,19 @@ func (q request) get() {
 func (q request) post() {
 	t, found := q.token()
 	if !found {
-		q.published(status(http.StatusGone))
+		q.respondToPost(status(http.StatusGone))
 		return
 	}
 	checked := q.check(t)
 	if checked.GetStatus() != http.StatusOK {
-		q.published(checked)
+		q.respondToPost(checked)
 		return
 	}
 
 	messages, err := q.messages()
 	switch {
 	case errors.Is(err, transport.ErrBodyTooLarge), errors.Is(err, errBatch):
-		q.published(status(http.StatusRequestEntityTooLarge))
+		q.respondToPost(status(http.StatusRequestEntityTooLarge))
 	case errors.Is(err, transport.ErrBodyEncoded):
 		q.refuse(http.StatusUnsupportedMediaType)
 	case err != nil: // the client has disconnected or violated HTTP
@@ -129,7 +129,7 @@ func (q request) post() {
 	default:
 		req := &meshv1.PollRequest{Mount: q.mount, Publish: true, Messages: messages}
 		response := q.server.call(q.r.Context(), t, req)
-		q.published(response)
+		q.respondToPost(response)
 	}
 }
 
@@ -149,6 +149,7 @@ func (q request) check(t token) *meshv1.PollResponse {
 	case q.server.isLocal(t), small:
 		return status(http.StatusOK)
 	}
+	// A POST without messages asks the other edge whether the session exists.
 	return q.server.call(q.r.Context(), t, &meshv1.PollRequest{Mount: q.mount, Publish: true})
 }
 
@@ -208,7 +209,7 @@ func (q request) writeStatus(status uint32) {
 	q.write(fmt.Appendf(nil, `{"status":%d}`, status))
 }
 
-func (q request) published(response *meshv1.PollResponse) {
+func (q request) respondToPost(response *meshv1.PollResponse) {
 	q.count(outcomeOf(response.GetStatus(), true))
 	q.writeStatus(response.GetStatus())
 }

@@ -50,7 +50,7 @@ func (q request) open() {
 	c := newConn(s, q.mount, hello)
 	withinLimit := s.opts.Addresses.Enter(c.addr)
 	if !withinLimit {
-		s.opts.Addresses.Leave(c.addr)
+		s.opts.Addresses.Leave(c.addr) // Enter has counted the connection anyway.
 		q.report("address", "the address has reached sockets-per-ip")
 		q.forbid()
 		return
@@ -64,6 +64,7 @@ func (q request) open() {
 	}
 
 	q.count(outcomeOpened)
+	// As in Phoenix, status 410 with a token tells the client that it has a new session.
 	q.writePoll(pollBody{Messages: []any{}, Status: http.StatusGone, Token: s.newToken(c.secret).String()})
 }
 
@@ -77,7 +78,7 @@ func (q request) report(reason, detail string) {
 // begin registers the session and creates its handler. It returns false if the server
 // accepts no sessions.
 func (s *Server) begin(c *Conn, open func(transport.Conn) transport.Handler) bool {
-	c.posts = 1
+	c.posts = 1 // The creation counts as a POST, so that Handler.Closed is not called before the handler exists.
 	added := s.add(c)
 	if !added {
 		return false

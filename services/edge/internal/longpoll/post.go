@@ -20,10 +20,12 @@ const (
 	waitingPostBytes = 16 << 20
 )
 
-// publish passes messages to the handler, in order. It waits while the handler has paused,
+// publish passes the messages of a POST to the handler, in order. It waits while the handler has paused,
 // for at most the window. After the window, or if the client has disconnected, the handler
-// receives the remaining messages in spite of its pause. A POST for whose wait the server has no
-// memory ends at once, with status 429 if messages remain.
+// receives the remaining messages in spite of its pause, as far as it takes them.
+//
+// If the server has no memory for the wait, the POST ends at once. Its status is 429 if messages remain, which are
+// dropped, although the handler may have received the earlier ones.
 func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *meshv1.PollResponse {
 	admission := c.beginPost()
 	if admission != http.StatusOK {
@@ -36,20 +38,22 @@ func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *mes
 
 	room := postRoom{all: &c.server.postBytes, bytes: sizeOfPost(messages)}
 	defer room.release()
-	if len(c.turn) > 0 {
+	otherPostDelivers := len(c.readLock) > 0
+	if otherPostDelivers {
 		mayWait := room.take()
 		if !mayWait {
 			return status(http.StatusTooManyRequests)
 		}
 	}
 
-	c.turn <- struct{}{} // the windows of earlier POSTs end before this one
-	defer func() { <-c.turn }()
+	c.readLock <- struct{}{} // This needs no timeout, because the windows of earlier POSTs end first.
+	defer func() { <-c.readLock }()
 
-	s := c.wait(ctx, &room) // an earlier POST may have timed out during a pause
+	lastWait := c.wait(ctx, &room) // an earlier POST may have timed out during a pause
 	for _, m := range messages {
-		if s == http.StatusTooManyRequests {
-			return status(s)
+		// Only a lack of memory stops the loop here. After 408, it goes on, and after 410, Deliver takes nothing.
+		if lastWait == http.StatusTooManyRequests {
+			return status(lastWait)
 		}
 
 		op := wsframe.Text
@@ -57,16 +61,17 @@ func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *mes
 			op = wsframe.Binary
 		}
 		taken, _ := c.core.Deliver(&c.server.settings().conns, op, m.GetData())
-		s = c.wait(ctx, &room)
+		lastWait = c.wait(ctx, &room)
 		if !taken {
-			return status(max(s, http.StatusRequestTimeout)) // never 200, even if the pause has just ended
+			// The message is lost, even if the pause has just ended. max turns 200 into 408, and keeps 410 and 429.
+			return status(max(lastWait, http.StatusRequestTimeout))
 		}
 	}
 
-	if s == http.StatusTooManyRequests { // the handler has all messages
-		s = http.StatusOK
+	if lastWait == http.StatusTooManyRequests { // The handler has all messages, so the POST need not wait.
+		lastWait = http.StatusOK
 	}
-	return status(s)
+	return status(lastWait)
 }
 
 func sizeOfPost(messages []*meshv1.PollMessage) (bytes int64) {
@@ -127,7 +132,12 @@ func (c *Conn) endPost() {
 	c.notifyClosed()
 }
 
-// wait waits until the session is not paused. It returns the status of a POST that ends now.
+// wait waits until the session is not paused. It returns one of these statuses:
+//
+//	200  the handler is ready for the next message
+//	408  the window has ended or the client has disconnected, and the pause continues
+//	410  the session accepts no more messages
+//	429  the session is paused, and [waitingPostBytes] has no room for this POST
 func (c *Conn) wait(ctx context.Context, room *postRoom) int {
 	for {
 		c.core.Mu.Lock()

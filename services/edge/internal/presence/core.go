@@ -15,15 +15,17 @@ const CountInterval = time.Second
 // stepPresences is the maximum number of presences in one message to an owner.
 const stepPresences = 200
 
-// port sends messages to one presence instance. It must not block.
+// port is the stream to one presence instance, whose messages are called steps. Its methods must not block.
 type port interface {
 	send(s *meshv1.TrackStep)
 	// progress returns the number of steps so far, and of those that the instance has acknowledged.
 	progress() (sent, taken uint64)
 }
 
-// core makes all decisions; see the package documentation. It is not safe for concurrent
-// use.
+// core makes all decisions; see the package documentation. It is not safe for concurrent use.
+//
+// enter, track, untrack and leave send their change to the owner. They end with [core.plan], which schedules the update
+// for the clients. [topic.relist] decides whether these receive the list or only the number of presences.
 type core struct {
 	cfg       Config
 	refs      refs
@@ -31,8 +33,8 @@ type core struct {
 	agenda    agenda
 	view      ring.Ring       // the ready presence instances
 	ports     map[string]port // by id of the instance
-	watches   uint64          // number of requested states
-	arrived   uint64          // total number of presences
+	watches   uint64          // number of the latest request for the list of an owner
+	arrived   uint64          // number of presences so far, which gives each its order of arrival
 	presences int             // in all replicas
 	counts    counts
 	counted   counted
@@ -76,7 +78,7 @@ func (c *core) enter(name string, w session.Watcher, maxListed int, p *localPres
 		t.newcomers[w] = struct{}{}
 	}
 	if p != nil {
-		c.become(t, w, p, &change)
+		c.setPresence(t, w, p, &change)
 	}
 	c.sendChange(t, &change)
 	c.plan(t)
@@ -92,7 +94,7 @@ func (c *core) track(name string, w session.Watcher, p *localPresence) {
 		return
 	}
 	var change meshv1.TrackChange
-	c.become(t, w, p, &change)
+	c.setPresence(t, w, p, &change)
 	c.sendChange(t, &change)
 	c.plan(t)
 }
@@ -147,8 +149,8 @@ func (c *core) leave(name string, w session.Watcher, moving bool) {
 	c.plan(t)
 }
 
-// become sets the presence of w, with a new ref.
-func (c *core) become(t *topic, w session.Watcher, p *localPresence, change *meshv1.TrackChange) {
+// setPresence sets the presence of w, with a new ref.
+func (c *core) setPresence(t *topic, w session.Watcher, p *localPresence, change *meshv1.TrackChange) {
 	next := &presencev1.Presence{Key: p.key, Ref: c.refs.next(), Meta: p.meta}
 	if old := t.members[w]; old != nil {
 		if old.GetKey() == p.key {
@@ -208,7 +210,9 @@ func (c *core) forget(t *topic) {
 // attach sends everything later.
 func (c *core) sendChange(t *topic, change *meshv1.TrackChange) {
 	p := c.portOf(t)
-	if p == nil || !change.GetUnwatch() && change.GetWatch() == 0 && len(change.GetPut())+len(change.GetGone())+len(change.GetMoving()) == 0 {
+	isEmpty := !change.GetUnwatch() && change.GetWatch() == 0 &&
+		len(change.GetPut())+len(change.GetGone())+len(change.GetMoving()) == 0
+	if p == nil || isEmpty {
 		return
 	}
 	change.Topic = t.name

@@ -8,9 +8,10 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// occupancies counts the clients of each user and topic on this edge. It reports the first and
-// the last one to the presence instance that owns the name, and stores the events that this
-// instance creates. It is not safe for concurrent use.
+// occupancies counts the clients of each user and topic on this edge; a key is such a user or topic. It reports the
+// first and the last client to the presence instance that owns the name. That instance derives events such as
+// user.online, and has the edge store the latest one of each key, so that the next owner can continue from it. The
+// zero [occupancy.Last] stands for no event. occupancies is not safe for concurrent use.
 type occupancies struct {
 	grace time.Duration
 	now   func() time.Time
@@ -52,7 +53,7 @@ func (o *occupancies) remove(key occupancy.Key, returns bool) {
 		return
 	}
 
-	o.wait(k, returns)
+	o.startGrace(k, returns)
 	k.clients--
 	if k.clients > 0 {
 		return
@@ -64,8 +65,8 @@ func (o *occupancies) remove(key occupancy.Key, returns bool) {
 	}
 }
 
-// wait starts a grace time.
-func (o *occupancies) wait(k *occupied, returns bool) {
+// startGrace starts the time in which a client can return without an event. It never shortens a running one.
+func (o *occupancies) startGrace(k *occupied, returns bool) {
 	grace := o.grace
 	if returns {
 		grace = max(grace, occupancy.ReturnTime)
@@ -75,8 +76,8 @@ func (o *occupancies) wait(k *occupied, returns bool) {
 	}
 }
 
-// store keeps or deletes a last event for an instance. An event from a previous owner is
-// passed on to the current one.
+// store keeps the event that an instance has sent. With no event in m, the owner deletes a key without clients.
+// An event from a previous owner is passed on to the current one.
 func (o *occupancies) store(from port, m *meshv1.Occupancy) {
 	key, last := occupancy.Decode(m)
 	k, owns := o.keys[key], o.owner(key.Name) == from
@@ -89,7 +90,7 @@ func (o *occupancies) store(from port, m *meshv1.Occupancy) {
 
 	if k == nil {
 		k = o.at(key)
-		o.wait(k, true) // the edge of its clients may have just ended
+		o.startGrace(k, true) // the edge of its clients may have just ended
 	}
 	if last.Replaces(k.last) {
 		k.last = last

@@ -17,11 +17,11 @@ type topic struct {
 	presences map[string]*listedPresence          // all listed presences, by ref
 	own       int                                 // number of presences of this edge
 	bytes     int                                 // approximate size of a presence_state
-	overflow  overflow                            // of own and bytes
+	overflow  overflow                            // whether own or bytes is above its limit
 	due       time.Time                           // time of the next update; zero for none
 	index     int                                 // index in the agenda
 
-	// State of the owner.
+	// What the owner has sent, and what the edge has requested from it; see owner.go.
 	announced uint64                 // number of the latest [announcement] that has reached the topic
 	watch     uint64                 // number of the request; updates with another number are outdated
 	watchStep uint64                 // its number among the steps of its stream
@@ -31,7 +31,7 @@ type topic struct {
 	tooMany   bool                   // the owner sends only the number
 	others    uint64                 // number of presences on other edges, if tooMany
 
-	// Pending updates for clients.
+	// Pending updates for clients. show.go sends them, and [topic.relist] switches between list and number.
 	newcomers     map[session.Watcher]struct{} // channels that wait for a state
 	stateDeadline time.Time                    // time when newcomers receive a state at the latest
 	counts        bool                         // clients receive only the number

@@ -157,7 +157,8 @@ func (h *header) encodeReply(joinRef, ref, topic phx.Term, r Reply) (wsframe.Fra
 func (h *header) hasOtherRef(m message) bool { return m.JoinRef != phx.Null && m.JoinRef != h.ref }
 
 // refusesAtOnce reports whether m is a push that was shed, and whose refusal need not wait for its
-// turn. Only clients with keys depend on the order of errors.
+// turn. Only clients with keys depend on the order of errors. A key is in the ref, or is all that
+// [step.shedIfFull] has left of the payload.
 func (h *header) refusesAtOnce(m message) bool {
 	forJoinedChannel := h.phase.takesPushes() && m.JoinRef == h.ref
 	if !m.shed || !forJoinedChannel || !isPush(m) {

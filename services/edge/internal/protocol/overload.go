@@ -22,7 +22,7 @@ const (
 	crowdedWait = 2 * time.Second
 	// burstFactor times [Limits.Waiting] may wait after a pause has ended, also if the edge is tight.
 	burstFactor = 8
-	// Otherwise, a client can use this part of [Limits.AllWaiting], up to maxBurst bytes.
+	// While the edge is not tight, a client can use [Limits.AllWaiting] divided by burstShare, up to maxBurst bytes.
 	burstShare, maxBurst = 8, 32 << 20
 	// staleBacklog is how long messages can wait before they count as lasting overload. phoenix.js has given up its
 	// pushes by then.
@@ -54,7 +54,7 @@ func (s *step) ceiling() int {
 }
 
 // fits reports whether a message may wait in c, which may be nil. Half of the ceiling is reserved for
-// the channels without a backlog.
+// the channels without a backlog. [Env] defines when the edge is crowded or tight, and limits.go has the pauses.
 func (s *step) fits(c *Channel, m message) bool {
 	queue := c.waiting()
 	switch {

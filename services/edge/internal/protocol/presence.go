@@ -22,7 +22,8 @@ type listing struct{ entry *Presence }
 // listed reports whether the remembered entry is in the list.
 func (l *listing) listed() bool { return l.entry != nil && l.entry.Meta != nil }
 
-// remember records the new entry of a channel with these options. nil is an untrack.
+// remember records the new entry of a channel with these options. nil is an untrack. Only the clients that track
+// themselves, which are those of Supabase, have a key in their options.
 func (l *listing) remember(entry *Presence, p *namespace.Presence, o Options) {
 	clientTracks := o.Key != "" && p.Enabled()
 	canChange := entry != nil && (clientTracks || entry.ByClient || rights.ShowsClaims(p))

@@ -125,7 +125,7 @@ func (j *join) withCursor(s *step, response Payload, start channel.Position) (Pa
 	return Payload{Data: append(data, "}}"...)}, nil
 }
 
-// withRefetchDelay adds the client's turn to the response to a join of a topic without a history, if it has to wait.
+// withRefetchDelay adds the delay of the client's refetch, if any, to the response to a join without a history.
 func (s *step) withRefetchDelay(response Payload) Payload {
 	delay := s.refetchDelay()
 	if delay == "" || response.Binary {
@@ -139,7 +139,8 @@ func (s *step) withRefetchDelay(response Payload) Payload {
 	return Payload{Data: phx.WithMember(object, "_skein", []byte("{"+delay+"}"))}
 }
 
-// refetchDelay takes a turn, and returns the member of _skein that names it; empty if the client need not wait.
+// refetchDelay reserves a time for the client's refetch, so that clients do not all refetch their state together. It
+// returns the JSON member of _skein with the delay, or "" if the client need not wait.
 func (s *step) refetchDelay() string {
 	if s.RefetchDelay == nil {
 		return ""
@@ -185,7 +186,8 @@ func (r *replay) lacksMemory(s *step) bool {
 	return total >= maxSocketReplays
 }
 
-// catchUp returns the effect for a page, which may be nil.
+// catchUp returns the effect for a page, which may be nil. Its Marked has one frame for each broadcast up to
+// replayedUntil, which is zero if the client must not receive that broadcast.
 func (r *replay) catchUp(s *step, c *Channel, page *hub.Page) CatchUp {
 	effect := CatchUp{Channel: c, Shed: r.lacksMemory(s)}
 	if page == nil || page.Last == r.last {

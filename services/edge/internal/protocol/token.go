@@ -67,7 +67,8 @@ type renewal struct {
 }
 
 // startRenewal handles a push with a new token. While the token is verified, the later messages of the channel wait,
-// so that the new rights apply to them.
+// so that the new rights apply to them. An empty token is an error in a [RenewsToken]. In a [ReplacesToken], it is a
+// sign-out, and gets no reply.
 func startRenewal(s *step, p *Push, r PushRequest) {
 	c := p.channel
 	n := &renewal{p, r.Kind == ReplacesToken}
@@ -120,6 +121,7 @@ func (p *Push) renewEarly(s *step) {
 		event := eventOf(m.Message)
 		hasToken := s.dialect(c.ns).Push(c.ns, c.options(), event, m.Message).Token != ""
 		if hasToken && !c.hasOtherRef(m) {
+			// The message moves to the front of the queue, and the others keep their order.
 			copy(w.queue[1:], w.queue[:i])
 			w.queue[0] = m
 			startPush(s, c, event, s.dequeue(c))
@@ -251,8 +253,8 @@ func (s *step) reportRenewal(old, t *rights.Token) {
 	}
 }
 
-// replaceInChannel handles [ReplacesToken]. These clients ignore the reply, so a token without the right
-// ends the channel.
+// replaceInChannel handles [ReplacesToken]. Supabase clients, which send it, ignore the reply, so a token without the
+// right ends the channel.
 func (n *renewal) replaceInChannel(s *step, t *rights.Token, err error) {
 	if t != nil {
 		// These clients renew each channel by itself, so a token that does not suit the socket leaves it alone.

@@ -191,6 +191,7 @@ func (s *step) enqueue(c *Channel, m message) {
 	s.pending++
 	s.pendingBytes += sizeOf(m.Message)
 
+	// The first join behind a push or a renewal starts replaceWait.
 	if w.busy() && w.join == nil && w.replaceBy.IsZero() && isJoin(m) {
 		w.replaceBy = s.Now.Add(replaceWait)
 	}

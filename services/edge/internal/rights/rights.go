@@ -59,10 +59,10 @@ func (r Rules) UsesClaims() bool {
 // MayJoin returns the reason if a client must not join. t is the token in the join, or else
 // that of the socket. invalid is the reason why the token in the join was not verified.
 func (r Rules) MayJoin(t *Token, invalid error, now time.Time) error {
-	listed := r.Namespace.Presence.UsesClaims()
-	showsUser := listed || r.Namespace.Sender != "" || r.Namespace.Push == namespace.PushHandler
+	listUsesClaims := r.Namespace.Presence.UsesClaims()
+	showsUser := listUsesClaims || r.Namespace.Sender != "" || r.Namespace.Push == namespace.PushHandler
 	switch {
-	case t.Expired(now) && listed, errors.Is(invalid, grant.ErrExpired) && showsUser:
+	case t.Expired(now) && listUsesClaims, errors.Is(invalid, grant.ErrExpired) && showsUser:
 		return grant.ErrExpired // other clients or the handler would silently stop seeing the user
 	case r.Open():
 		return nil
@@ -79,6 +79,8 @@ func (r Rules) HandlerChecks(err error) bool {
 	return r.Namespace.Join == namespace.JoinHandler && errors.Is(err, grant.ErrUnchecked)
 }
 
+// mayEnter checks the claims of t, which may be nil, but not its expiry. Only the first case that matches applies. In a
+// bound namespace, parts of the topic must equal claims of the client.
 func (r Rules) mayEnter(t *Token) error {
 	ns := r.Namespace
 	needsToken := ns.Join == namespace.JoinToken || ns.PushOnlyClients

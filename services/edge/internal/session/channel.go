@@ -129,7 +129,7 @@ func (c *Channel) Deliver(m *hub.Message) {
 		c.session.shared.stepFailed(steps.Delivery, protocol.Unfit.String(), c.core.Topic(), "",
 			"the serializer of the client cannot encode the payload")
 		key = 0
-	case c.filter != nil:
+	case c.filter != nil: // The gate decides below.
 	case key == 0: // most deliveries
 		c.session.conn.Send(f)
 		return
@@ -207,6 +207,7 @@ func (c *Channel) Push(event string, payload []byte) {
 	c.session.shared.Hub.IfSubscribed(c.core.Topic(), c, func() {
 		c.session.conn.Send(f)
 		if event == channel.EventPresenceState && c.core.NeedsListTwice() {
+			// phoenix.js applies the diffs that it still holds after the first list, so a second one corrects that.
 			c.session.conn.Send(f)
 		}
 	})
@@ -217,6 +218,7 @@ func (c *Channel) between(do func()) bool {
 	return c.session.shared.Hub.BetweenDeliveries(c.core.Topic(), c, do)
 }
 
+// identify sets the user of the channel. If that needs a new filter, its gate is open and lets everything pass.
 func (c *Channel) identify(user string) {
 	c.between(func() {
 		if c.filter == nil {
@@ -227,6 +229,8 @@ func (c *Channel) identify(user string) {
 	})
 }
 
+// goLive sends the reply to the join and opens the gate, with no broadcast in between. The result is an error, and
+// nothing is sent, if the channel is no longer subscribed or its buffer has overflowed.
 func (c *Channel) goLive(e *protocol.GoLive) *protocol.Opened {
 	result := &e.Result
 	result.Channel, result.Err = c.core, channel.ErrUnavailable

@@ -29,7 +29,8 @@ func (s *Shared) Finishing() []*Session {
 	return slices.Collect(maps.Keys(s.finishing.sessions))
 }
 
-// finish posts the event that closes the session.
+// finish posts the event that closes the session. If work remains, the session is listed as finishing, and its waiting
+// messages count in the budget until [Session.finished]. They are dropped if the budget has no room.
 func (s *Session) finish(e protocol.Input) {
 	s.run(func() {
 		if s.client.Closed() {
@@ -60,6 +61,7 @@ func (s *Session) finish(e protocol.Input) {
 	})
 }
 
+// finished executes [protocol.Finished]: it undoes finish, and completes a request that has not failed.
 func (s *Session) finished() {
 	s.stopTimer()
 

@@ -127,7 +127,8 @@ func (s *Session) tick() {
 	})
 }
 
-// stopTimer lets a finished session be collected before its next deadline.
+// stopTimer lets a finished session be collected before its next deadline. It only clears the deadline, and
+// [Session.nextEffect] then stops the timer.
 func (s *Session) stopTimer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,7 +151,7 @@ func (s *Session) executeAll() {
 	complete = true
 }
 
-// nextEffect gives up the turn and returns nil if no effect is left.
+// nextEffect removes and returns the next effect. If none is left, it gives up the turn and returns nil.
 func (s *Session) nextEffect() protocol.Effect {
 	s.mu.Lock()
 	defer s.mu.Unlock()

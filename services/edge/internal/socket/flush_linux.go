@@ -40,9 +40,9 @@ type flusher struct {
 	offset int // bytes of the first frame that were already written
 	gather []byte
 	tally  tally
-	behind int32       // its part of [Server.behind]
+	behind int32       // 1 while this flusher counts in [Server.behind], otherwise 0
 	ring   *uring.Ring // nil if the flusher uses send(2)
-	flight []write
+	flight []write     // the writes that are queued in ring
 
 	plaintext []byte // frames that are gathered for encryption
 }
@@ -81,7 +81,7 @@ func (f *flusher) mark(c *nativeConn) {
 }
 
 func (f *flusher) run() {
-	defer f.openRing()()
+	defer f.openRing()() // This opens the ring now, and closes it on return.
 	for {
 		select {
 		case <-f.wake:

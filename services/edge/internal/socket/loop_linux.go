@@ -33,7 +33,7 @@ type loop struct {
 
 	table table
 
-	// inbox guards posts, the connections whose state changed.
+	// inbox guards posts, the connections whose state has changed outside the loop. [loop.attend] handles each.
 	inbox sync.Mutex
 	posts []*nativeConn
 
@@ -42,7 +42,7 @@ type loop struct {
 	buf   []byte
 	ready [maxEvents]*nativeConn // of the current events
 	again []*nativeConn          // connections with more data than one buffer
-	spare []*nativeConn
+	spare []*nativeConn          // reusable array for again, and for the chunks of the scan
 
 	scanned int // index of the table at which the scan continues
 
@@ -74,7 +74,7 @@ func (l *loop) stop() {
 	l.wake()
 }
 
-// wake interrupts the wait for events.
+// wake interrupts the wait for events, by moving its deadline into the past.
 func (l *loop) wake() { l.epoll.setDeadline(time.Unix(1, 0)) }
 
 // post makes the loop check the state of a connection soon.
@@ -148,15 +148,15 @@ func (l *loop) scanInterval() time.Duration {
 func (l *loop) event(c *nativeConn, mask uint32) {
 	const ends = accept.Ends
 	c.core.Mu.Lock()
-	room := false
+	unblocked := false // The send buffer was full, and the flusher must try again.
 	if mask&(unix.EPOLLOUT|ends) != 0 {
-		room, c.blocked = c.blocked, false
+		unblocked, c.blocked = c.blocked, false
 		c.writable = c.writable || c.writing
 	}
 	readable := c.ready && !c.core.Parked && c.core.Phase() != transport.Gone
 	c.core.Mu.Unlock()
 
-	if room {
+	if unblocked {
 		c.Flush()
 	}
 	c.hangup = c.hangup || mask&ends != 0
@@ -234,7 +234,7 @@ func (l *loop) finish(c *nativeConn) {
 		return
 	}
 	if c.core.Phase() == transport.Closing && !c.peerDone {
-		// The client did not respond: drop the data that it has not read.
+		// The client did not respond. With a linger time of 0, the close drops unsent data and resets the connection.
 		_ = unix.SetsockoptLinger(int(c.fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 	}
 	c.lose()

@@ -89,7 +89,7 @@ func (c *portableConn) receive(buf []byte, idle time.Time) ([]byte, error) {
 		deadline, last := c.readDeadline(idle)
 		_ = c.accepted.SetReadDeadline(deadline) // if the connection is closed, TLS may still have data
 		interrupted := c.interrupted.Swap(false)
-		if interrupted {
+		if interrupted { // Nudge has reported a change of the state, which may need another deadline.
 			continue
 		}
 
@@ -100,7 +100,7 @@ func (c *portableConn) receive(buf []byte, idle time.Time) ([]byte, error) {
 			return buf[:n], nil
 		case !isTimeout(err):
 			return nil, err
-		case c.interrupted.Load() || time.Now().Before(deadline):
+		case c.interrupted.Load() || time.Now().Before(deadline): // Nudge has caused the timeout, so read again.
 		case last:
 			c.notifyClosed()
 		default:
@@ -115,7 +115,8 @@ func isTimeout(err error) bool {
 }
 
 // readDeadline returns the deadline of the next read. last reports that Handler.Closed is due
-// if this read finds nothing.
+// if this read finds nothing. An open connection has its idle deadline. One that has ended waits only briefly for the
+// messages that have already arrived, and then until the end of the closing handshake for the client's close frame.
 func (c *portableConn) readDeadline(idle time.Time) (deadline time.Time, last bool) {
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()

@@ -175,7 +175,7 @@ func proxyHeaderSize(b []byte) (int, error) {
 		if end < 0 && len(b) >= maxProxyLine {
 			return 0, errProxyTooLong
 		}
-		return end + 1, nil
+		return end + 1, nil // This is 0 while the newline is missing.
 	case bytes.HasPrefix(proxyproto.SIGV2, b), bytes.HasPrefix(line, b):
 		return 0, nil
 	}

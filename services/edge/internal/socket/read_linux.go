@@ -13,6 +13,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/transport"
 )
 
+// readAgain reads once more from each connection whose last read has filled the buffer. No event would report its data.
 func (l *loop) readAgain() {
 	if len(l.again) == 0 {
 		return

@@ -38,15 +38,16 @@ const (
 	refusals                            // number of reasons
 )
 
-// What the log calls a refusal. Only the first kind counts as rejected clients in the overview,
-// because port scanners cause the second, and a full edge has its own finding.
+// The log messages for refusals. Only ofSocket counts as a rejected client in the overview, because
+// port scanners cause ofConnection, and a full edge has its own finding.
 const (
 	ofSocket     = "socket refused"
 	ofConnection = "connection refused"
 )
 
-// reasons describes the refusals. A reason without what is only counted.
-var reasons = [refusals]struct{ name, what, cause string }{ //nolint:gochecknoglobals // a constant table
+// reasons has the metric label, the log message and the likely cause of each refusal. One without a log message is
+// only counted.
+var reasons = [refusals]struct{ name, message, cause string }{ //nolint:gochecknoglobals // a constant table
 	refusedMalformed:     {"malformed", ofSocket, "the request is no valid WebSocket handshake"},
 	refusedDraining:      {name: "draining"},  // a part of each deployment
 	refusedAdmission:     {name: "admission"}, // Admit logs it with its own reason
@@ -74,11 +75,11 @@ func (r refused) String() string { return reasons[r].name }
 // record counts a refusal, and reports it to operators with its likely cause, because browsers
 // do not show why a connection failed. detail may be empty, and must contain no token.
 func (s *Server) record(why refused, remote net.Addr, detail string) {
-	s.recordFrom(reasons[why].what == ofSocket, why, remote, detail)
+	s.recordFrom(reasons[why].message == ofSocket, why, remote, detail)
 }
 
-// recordRequest is record for a complete request. Unlike scanners, Phoenix clients name their
-// serializer, and streams their topics.
+// recordRequest is record for a complete request. It takes the peer for a client, and not for a scanner, if the request
+// names a serializer or asks for server-sent events.
 func (s *Server) recordRequest(why refused, c fiber.Ctx, detail string) {
 	s.recordFrom(c.Query("vsn") != "" || asksForEvents(c), why, c.RequestCtx().RemoteAddr(), detail)
 }
@@ -94,14 +95,14 @@ func asksForEvents(c fiber.Ctx) bool {
 func (s *Server) recordFrom(client bool, why refused, remote net.Addr, detail string) {
 	s.count.refused[why].Add(1)
 	r := reasons[why]
-	if r.what == "" {
+	if r.message == "" {
 		return
 	}
 
 	if detail != "" {
 		r.cause += fmt.Sprintf(" (%.300s)", detail)
 	}
-	s.opts.Rejected.Add(s.runCtx, r.name, r.what, "remote", remote.String(), "detail", r.cause)
+	s.opts.Rejected.Add(s.runCtx, r.name, r.message, "remote", remote.String(), "detail", r.cause)
 	if client {
 		s.opts.Rejected.At(steps.Connect).Failed(r.name, func() string { return r.cause })
 	}
@@ -123,7 +124,7 @@ func (s *Server) recordStray(c fiber.Ctx) {
 		s.opts.Rejected.At(steps.Publish).Failed("wrong_port",
 			func() string { return "the request arrived at the port for clients" })
 		return
-	case transport && noRoute:
+	case transport && noRoute: // These two cases are clients with a wrong path, which are recorded below.
 	case c.Get(fiber.HeaderSecWebSocketKey) != "":
 	default:
 		return

@@ -77,6 +77,7 @@ func (s *Server) screen(m *mount) fiber.Handler {
 				s.delay(no.After)
 				return no.respond(c)
 			}
+			// This client reads its refusal from a close frame, so the handshake succeeds; see [Server.dismiss].
 			up.farewell, up.delay = backoff.Close(no.Refusal), no.After
 			acceptedConnOf(c).upgrade = up
 		}

@@ -222,7 +222,7 @@ func (s *Server) closeAll() {
 }
 
 // await waits for a group. After [Limits.CloseWait], or when [Options.Abort] is closed,
-// it calls cut and continues to wait.
+// it calls cut and continues to wait. It also calls cut if the group has finished earlier.
 func (s *Server) await(group *sync.WaitGroup, cut func()) {
 	gone := make(chan struct{})
 	go func() {

@@ -17,8 +17,8 @@ import (
 // writeTimeout is the timeout for responses to plain HTTP requests.
 const writeTimeout = 60 * time.Second
 
-// httpServer builds the HTTP server. It is not the one of the app, on which package websocket sets KeepHijackedConns:
-// a server then does not get its buffers back after an upgrade, and allocates new ones for each handshake.
+// httpServer builds the HTTP server. It does not use the server of the Fiber app, because package websocket sets
+// KeepHijackedConns there. Such a server loses its buffers with each upgrade, and allocates new ones.
 func (s *Server) httpServer() *fasthttp.Server {
 	app := s.routes()
 	server := &fasthttp.Server{
@@ -105,8 +105,8 @@ func (s *Server) handleRequest(c fiber.Ctx) (err error) {
 	return c.Next()
 }
 
-// idle is called when a connection changes its state. It closes connections without a
-// request while the server drains.
+// idle is called when a connection changes its state. It handles only the end of a request, and closes the
+// connection then if the server drains.
 func (s *Server) idle(conn net.Conn, state fasthttp.ConnState) {
 	g, ok := conn.(*acceptedConn)
 	if !ok || state != fasthttp.StateIdle {

@@ -29,13 +29,13 @@ const (
 // refetchAfter is the member of _skein, and of the event skein:gap, with the delay of a refetch.
 const refetchAfter = "refetch_after_ms"
 
-// opening is the state of a stream whose status is not known yet.
+// opening is the state of a stream until its joins have their replies, which decide the HTTP status.
 type opening struct {
 	*Request
-	waiting int // joins without a reply
-	expires time.Time
-	held    []wsframe.Frame
-	bytes   int // of held
+	waiting int             // joins without a reply
+	expires time.Time       // of the token; zero for never
+	held    []wsframe.Frame // events that wait for the response
+	bytes   int             // of held
 	values  latest.Queue
 	claim   backoff.Claim // for the request and held
 	routed  bool          // the edge reached a router when the stream began
@@ -145,13 +145,14 @@ func (s *Stream) replied(t *topic, payload []byte) {
 	response := reply[1]
 	resumed := phx.Members(phx.Members(reply[1], "_skein")[0], "cursor", "recovered", refetchAfter)
 	cursor, recovered, delay := resumed[0], resumed[1], resumed[2]
-	complete := t.at.Epoch != 0 && string(recovered) == "true"
+	missedNothing := t.at.Epoch != 0 && string(recovered) == "true"
 	t.at = cursorOf(cursor)
 	if t.at.Epoch != 0 || delay != nil {
 		response = phx.WithMember(response, "_skein", nil)
 	}
 
-	if followsGap || (s.opening.resumes && !complete) { // first, because a later id hides the gap from the next request
+	// The gap is reported first. A client that had the new id without that event would never learn of the gap.
+	if followsGap || (s.opening.resumes && !missedNothing) {
 		s.writeWithID(notice(t.name, eventGap, phx.WithMember([]byte("{}"), refetchAfter, delay)))
 	}
 	s.writeWithID(notice(t.name, eventJoined, response))
@@ -242,13 +243,13 @@ func (s *Stream) respond() {
 		s.timer = time.AfterFunc(time.Until(o.expires), func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.warn()
+			s.warnOfExpiry()
 		})
 	}
 }
 
-// statusOf returns the status for the reason of a rejected join. Load balancers repeat status 503 at
-// other edges, which would call the same handler. So only a fault of this edge has it.
+// statusOf returns the status for the reason of a rejected join. Load balancers retry a request with status 503 at
+// other edges, which would call the same handler. So only a fault of this edge results in 503.
 func (o *opening) statusOf(reason string, wait time.Duration) int {
 	switch reason {
 	case channel.ErrUnavailable.Error():

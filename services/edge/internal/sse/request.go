@@ -178,8 +178,8 @@ func (r *Request) Refuse(refusal backoff.Refusal) []byte {
 	return r.refuse(refusal, phx.Null)
 }
 
-// refuse is Refuse for a topic. EventSource never connects again after an error status, so a
-// temporary failure is a short stream for it.
+// refuse is Refuse for the topic with the given name, or null for none. EventSource never connects again after an error
+// status, so it receives a temporary failure as a short stream. Status 204 also serves as the CORS preflight response.
 func (r *Request) refuse(refusal backoff.Refusal, name phx.Term) []byte {
 	status, reason := refusal.Status, refusal.Body
 	h := r.header(reason != transport.ReasonOrigin)
@@ -209,6 +209,7 @@ func (r *Request) refuse(refusal backoff.Refusal, name phx.Term) []byte {
 		r.counts.Stopped.Add(1)
 	}
 
+	// [1:] drops the opening brace of the reason's object, so that its members follow "topic" in one object.
 	body := fmt.Appendf(nil, `{"topic":%s,%s`+"\n", name, backoff.Reason(cmp.Or(reason, "rejected"), refusal.RetryAfter)[1:])
 	h.Set("Content-Type", "application/json")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
@@ -224,6 +225,7 @@ func (r *Request) shortStream(event []byte, wait time.Duration) []byte {
 	}
 	body = append(body, event...)
 	if r.id != nil { // some clients forget their id after a stream without one
+		// The slice drops the empty line that ends the event. The id becomes its last field, and ends with such a line.
 		body = append(body[:len(body)-1], r.id...)
 	}
 
@@ -250,8 +252,8 @@ func (r *Request) streamHeader() http.Header {
 	return h
 }
 
-// header returns the headers of all responses. Only a page whose origin was rejected cannot read
-// them: responses that precede this check say nothing about the user.
+// header returns the headers of all responses. readable lets the requesting page read the response, and is false only
+// if its origin was rejected. Responses that precede the check of the origin say nothing about the user.
 func (r *Request) header(readable bool) http.Header {
 	h := http.Header{
 		"Cache-Control": {"no-cache, no-store, no-transform"}, "Connection": {"close"}, "Vary": {"Origin"}, "X-Content-Type-Options": {"nosniff"},

@@ -175,7 +175,7 @@ func (s *Stream) ForgetLatest(o latest.Owner) {
 	s.Conn.ForgetLatest(o)
 }
 
-// control handles a frame that is only for this client.
+// control handles a frame that is only for this client. The caller holds mu, as for the other unexported methods below.
 func (s *Stream) control(t *topic, e phx.StreamEvent) {
 	switch event, _ := phx.Term(e.Event).Text(); event {
 	case channel.EventReply:
@@ -186,7 +186,7 @@ func (s *Stream) control(t *topic, e phx.StreamEvent) {
 		s.closeTopic(t, reasonIn(e.Payload()))
 		s.endIfEmpty()
 	case eventTokenExpired:
-		s.warn()
+		s.warnOfExpiry()
 	default:
 		s.write(e.Text)
 	}
@@ -210,7 +210,7 @@ func (s *Stream) closeTopic(t *topic, reason string) {
 	s.writeWithID(notice(t.name, eventClosed, because(reason)))
 }
 
-func (s *Stream) warn() {
+func (s *Stream) warnOfExpiry() {
 	if !s.warned {
 		s.warned = true
 		s.write(notice(phx.Null, eventTokenExpired, because(grant.ErrExpired.Error())))
@@ -228,6 +228,7 @@ func (s *Stream) endIfEmpty() {
 // has the id of an event that was cut off.
 func (s *Stream) writeWithID(text []byte) {
 	const entry = 32 // usual size of a cursor in the id
+	// The slice drops the empty line that ends the event. appendID adds it again, after the id.
 	part := append(newPart(len(text)+entry*len(s.topics)), text[:len(text)-1]...)
 	s.send(s.framing.seal(s.topics.appendID(part)))
 }
@@ -276,7 +277,7 @@ func (s *Stream) Close(code wsframe.Code, reason string) bool {
 	if s.opening != nil && reason == userlimit.ReasonTooMany {
 		s.opening.retryAfter = backoff.Soon()
 	}
-	s.last(code, status, phx.Null, reason)
+	s.sendEnd(code, status, phx.Null, reason)
 	return s.Conn.Close(code, reason)
 }
 
@@ -303,12 +304,12 @@ func (s *Stream) end(status int, name phx.Term, reason string) {
 	if status < http.StatusInternalServerError || reason == grant.ErrExpired.Error() {
 		code = wsframe.CodePolicy
 	}
-	s.last(code, status, name, reason)
+	s.sendEnd(code, status, name, reason)
 	s.Conn.Close(code, reason)
 }
 
-// last sends the end of the response.
-func (s *Stream) last(code wsframe.Code, status int, name phx.Term, reason string) {
+// sendEnd sends the end of the response: a refusal with status if it has not begun, and otherwise a last event.
+func (s *Stream) sendEnd(code wsframe.Code, status int, name phx.Term, reason string) {
 	switch {
 	case s.ended:
 	case s.opening != nil:

@@ -135,7 +135,7 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	body := &countedBody{ReadCloser: r.Body, claim: backoff.Claim{Of: b.Budget}}
 	defer body.claim.Release()
 	r.Body = body
-	messages, failed := read(r, b.MaxBytes, b.Sessions.CurrentNamespaces())
+	messages, failed := read(r, b.MaxBytes, b.Sessions.CurrentNamespaces()) // A failure has no messages.
 
 	disconnected := func() (string, bool) { return b.Disconnects.Since(mark, client, hello.Connection) }
 	for i, m := range messages {

@@ -26,8 +26,8 @@ const (
 	Finished
 )
 
-// Limits for the messages that a handler must queue although it has paused, or although
-// the connection has ended. They apply after decompression.
+// The excess of a connection counts the messages that its handler must queue although it has paused, or although
+// the connection has ended. These limits for it apply after decompression.
 const (
 	messageUnit = 256                     // bytes; each message counts as its size, rounded up
 	moveExcess  = (1 << 20) / messageUnit // above it, the pause applies to a moving client
@@ -134,7 +134,8 @@ func (c *Duplex) take(s *DuplexSettings, size int) bool {
 	countsAsExcess := c.paused || c.intake == Remainder
 	switch {
 	case refused:
-	case full && c.intake != Paced: // otherwise the client learns of the failure, and can go on
+	// An open connection loses only this message, because its client learns of the failure and can go on.
+	case full && c.intake != Paced:
 		c.advance(Refused)
 		c.driver.Nudge()
 	case !full && countsAsExcess:

@@ -16,14 +16,15 @@ type values struct {
 	reported bool            // the connection was reported as slow since it has been behind
 }
 
-// greeting is the state of [latest.Greeting]. It needs no [values], so that idle clients cost nothing.
+// greeting is the state of [latest.Greeting], the first ping, which shows whether a client answers pings. It needs no
+// [values], so that idle clients cost nothing.
 type greeting uint8
 
 const (
-	noPings greeting = iota
-	notGreeted
-	greeted
-	answered
+	noPings    greeting = iota // the transport has no pings
+	notGreeted                 // the ping has not been sent
+	greeted                    // it is sent, and has no pong yet
+	answered                   // its pong has arrived
 )
 
 // UsePings declares that the transport writes ping frames, and passes pongs to [Duplex.Pong]. Call it

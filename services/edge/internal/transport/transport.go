@@ -74,9 +74,9 @@ type Conn interface {
 	// pushes until it has joined again.
 	SuspendOnMove(topics []string)
 	// Pause stops the delivery of messages after the current one, until Resume. Calls
-	// do not nest: one Resume ends any number of Pauses. A pause never loses messages:
-	// when the transport cannot keep them any longer, the handler receives up to 2 MiB of
-	// them during the pause.
+	// do not nest: one Resume ends any number of Pauses. When the transport cannot keep the
+	// messages any longer, the handler receives up to 2 MiB of them during the pause.
+	// Further ones are dropped.
 	Pause()
 	Resume()
 }

@@ -12,8 +12,9 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// A disconnect succeeds without an edge that no router has attached. This file finds out whether that has happened to
-// this edge. docs/decisions/0061-a-ban-holds.md has the reasons.
+// A backend's disconnect succeeds even if it does not reach an edge to which no router has a stream. This file finds
+// out whether this edge has missed one. Each router numbers its disconnects, and the latest number is its tally.
+// docs/decisions/0061-a-ban-holds.md has the reasons.
 
 // Missed says which disconnects an edge has missed. A higher value concerns more clients.
 type Missed int
@@ -30,8 +31,8 @@ const (
 	MissedGuests
 )
 
-// awayTime is the silence after which routers may leave this edge out. It must not exceed KeepTime of the router's
-// package fanout.
+// awayTime is the silence after which routers may complete a disconnect without this edge. It must not exceed KeepTime
+// of the router's package fanout.
 const awayTime = 6 * time.Second
 
 // disconnectTracker compares the tallies of routers with the disconnects that have arrived, and follows whether the edge is away.
@@ -63,7 +64,7 @@ func newDisconnectTracker(now time.Time) *disconnectTracker {
 	}
 }
 
-// elapsed also counts the time in which the machine was suspended, which only the wall clock does.
+// elapsed also counts the time in which the machine was suspended. Only the wall clock, which Round(0) selects, does.
 func elapsed(from, to time.Time) time.Duration {
 	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
 }
@@ -130,8 +131,8 @@ func (d *disconnectTracker) met(router ring.Member, now time.Time) {
 	delete(d.owing, router)
 }
 
-// hear records a sign of a router. It returns the number of the silence if that needs a response of this router, and
-// otherwise 0.
+// hear records a heartbeat or a view of a router. If the edge still needs a response of this router after a silence,
+// it returns the number of that silence, and otherwise 0.
 func (d *disconnectTracker) hear(router ring.Member, now time.Time) (silence uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -140,7 +141,7 @@ func (d *disconnectTracker) hear(router ring.Member, now time.Time) (silence uin
 	d.heard = now
 	d.recent[router] = now
 
-	// The edge has outlived the loss of these routers in touch with another one, which passes their tallies on.
+	// These routers are silent while another one is heard. That one passes their tallies on, so they owe nothing.
 	maps.DeleteFunc(d.recent, func(_ ring.Member, at time.Time) bool { return now.Sub(at) >= awayTime })
 
 	if _, owes := d.owing[router]; owes || d.away {

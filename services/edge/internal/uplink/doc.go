@@ -37,9 +37,9 @@
 // # Lost messages
 //
 // A new stream to a router continues after the last delivery of the previous one. If that is
-// impossible and messages may be missing, the edge fails the router's topics: [Local.Fail]
-// closes their channels, so that the clients rejoin. undelivered.go decides this for streams
-// that have ended, and reach.go for owners that the edge cannot reach.
+// impossible and messages may be missing, the edge reports a gap in the router's topics, so that the clients rejoin
+// unless a history has the messages. undelivered.go decides this for streams that have ended ([Local.Interrupt]), and
+// reach.go for owners that the edge cannot reach ([Local.Fail]).
 //
 // # Calls
 //

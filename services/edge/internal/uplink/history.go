@@ -71,7 +71,7 @@ type batch struct{ waiting []read }
 
 type read struct {
 	after   uint64 // offset
-	repairs bool   // the caller also uses the broadcasts behind a gap
+	repairs bool   // the hub reads to repair a gap in its deliveries, and uses whatever the history still has
 	trace   []byte // nil for none
 	done    func(*hub.Page, error)
 }
@@ -136,7 +136,7 @@ type historyCall struct {
 	required *uint64 // no read can use a history that lacks a broadcast after this offset; may be nil
 	trace    []byte
 	repairs  bool          // the hub waits for it
-	queued   time.Duration // by the clock of the queue
+	queued   time.Duration // start of its wait, by [requestQueue.clock]
 	deadline time.Time     // of its wait in the queue, unless it repairs
 	began    time.Time     // of the first request since the last response; zero before it
 	page     *hub.Page
@@ -144,7 +144,7 @@ type historyCall struct {
 	epoch    uint64 // of the next request
 	after    uint64 // of the next request
 	latest   int    // of the next request
-	growing  bool
+	growing  bool   // it counts towards [maxGrowing]
 }
 
 // next queues the request for the broadcasts after an offset.
@@ -227,6 +227,8 @@ func (c *historyCall) fail(err error, took time.Duration) {
 	c.end(err)
 }
 
+// handle adds a response to the page. The call then ends, unless it needs another request: from an earlier offset if
+// some of the latest broadcasts may be missing, or for the continuation if the page has not reached the end.
 func (c *historyCall) handle(resp *meshv1.ReadHistoryResponse) {
 	c.began = time.Time{}
 	last := channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}

@@ -87,6 +87,7 @@ func (p *prober) reconcile(ctx context.Context) {
 	wanted := p.targets(slices.Concat(seeds, others), own)
 
 	// Routers of other groups lose their vote, so that they cannot draw the edge away from its fleet.
+	// foreign has all of them, and outside is true for those that have already lost the vote; see choiceTime.
 	outside := map[ring.Member]bool{}
 	foreign := map[ring.Member]time.Time{}
 	found := map[string]*adminv1.Finding{}
@@ -176,6 +177,7 @@ func (p *prober) destinations(seeds, own []string) (all []destination) {
 			response, _ := p.probes[address].result()
 			d := destination{name: address, own: slices.Contains(own, address), others: response.GetGroup()}
 			if address == seed && !slices.Contains(resolved, seed) {
+				// The seed is a host name. With other IP addresses, it counts as another destination.
 				d.name += strings.Join(resolved, " ")
 			}
 			// A router lists its group only if that group is separate from the edge's routers.

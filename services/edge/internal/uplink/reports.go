@@ -17,7 +17,8 @@ import (
 
 // A router that cannot reach another does not know whether that one still acknowledges messages, and a new router does
 // not even know that it exists. So the edge reports to each router which others are absent, and which are its
-// rivals. docs/decisions/recovery-guarantee.md has the reasons.
+// rivals: routers that own topics in a view that lacks it, so that both may accept messages for the same topic.
+// docs/decisions/recovery-guarantee.md has the reasons.
 
 // handOnTime is the time in which the remaining routers learn what a lost one knew, or notice its loss themselves.
 const handOnTime = failure.Max + 5*time.Second
@@ -73,8 +74,8 @@ func (a *absences) fellSilent(stream *routerStream, now time.Time) {
 	a.add(lostRouters{[]member{self}, len(stream.view.ring.Members()), stream.site}, now)
 }
 
-// lostAll adds the owners of a view to which no stream is left. They may have closed their connections, but so does a
-// firewall, and none of them can tell the next routers which it was.
+// lostAll adds the owners of a view to which no stream is left. Even closed connections do not prove that they have
+// exited, because a firewall closes connections too. None of them is left to inform the next routers.
 func (a *absences) lostAll(lost lostRouters, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -82,7 +83,8 @@ func (a *absences) lostAll(lost lostRouters, now time.Time) {
 	a.version++
 }
 
-// add appends each router to its own report, so that its next report withdraws the entry. The caller holds mu.
+// add lists each lost router as absent in the report that is stored under its own name. If the router returns, its
+// next report therefore withdraws the entry. The caller holds mu.
 func (a *absences) add(lost lostRouters, now time.Time) {
 	for _, m := range lost.routers {
 		router := ring.Member{ID: m.ID, Incarnation: m.Incarnation}
@@ -164,7 +166,7 @@ func (s *routerStream) owner() (self member, owns bool) {
 	return self, false
 }
 
-// rivalsOf returns the routers that own topics in a view without the router of a stream, although that owns some too.
+// rivalsOf returns the rivals of a stream's router. Only a router that owns topics in its own view has any.
 func (c *core) rivalsOf(stream *routerStream) (rivals []member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

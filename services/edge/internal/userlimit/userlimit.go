@@ -169,6 +169,7 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 		c.Close(wsframe.CodePolicy, ReasonReplaced)
 	}
 
+	// If the user is still at the limit, the oldest stream gives up its place, provided that it has reached streamTurn.
 	open := t.full(user)
 	for _, c := range open {
 		info := c.Info()
@@ -184,7 +185,8 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 	return len(t.full(user)) == 0
 }
 
-// answered reports whether a client was there within the given time. Streams have no idle time.
+// answered reports whether a client was active within the given time. A stream always counts as active, because its
+// idle time is 0. So does a paused socket, which shows as pending work with an empty send queue.
 func answered(info transport.Info, within time.Duration) bool {
 	paused := transport.TraitsOf(info.Transport).Pings && !info.NoPending && info.Queued == 0 // the edge does not read its answer
 	return info.IdleTime <= within || paused

@@ -15,7 +15,7 @@ import (
 
 // Conn is a TCP connection. Writes that overlap in time can be interleaved.
 type Conn struct {
-	descriptor
+	descriptor // The poller sets its ready flags when epoll reports an event; see poller_linux.go.
 
 	remote net.Addr // static after construction
 
@@ -104,6 +104,7 @@ func (c *Conn) read(p []byte) (int, error) {
 	}
 
 	n, err := rawio.Read(c.fd, buf)
+	// Events are edge-triggered, so the connection must stay ready until a read has emptied the kernel's buffer.
 	mayHaveMore := n == len(buf) || n == 0 || c.hangup // the end of the stream counts too
 	c.in.ready = err != unix.EAGAIN && mayHaveMore     //nolint:errorlint // not wrapped
 

@@ -193,14 +193,14 @@ func (r *Ring) Submit(done func(tag, n int, err error)) error {
 	}()
 
 	atomic.AddUint32(r.sqTail, uint32(r.queued)) //nolint:gosec // at most len(entries)
-	pending, unknown := r.queued, r.queued
+	pending, unsubmitted := r.queued, r.queued
 	r.queued = 0
 	for pending > 0 {
 		n, _, errno := unix.RawSyscall6(unix.SYS_IO_URING_ENTER,
-			uintptr(r.fd), uintptr(unknown), uintptr(pending), enterGetEvents, 0, 0)
+			uintptr(r.fd), uintptr(unsubmitted), uintptr(pending), enterGetEvents, 0, 0)
 		switch errno {
 		case 0:
-			unknown -= int(n)
+			unsubmitted -= int(n)
 		case unix.EINTR, unix.EAGAIN, unix.EBUSY:
 		default:
 			return os.NewSyscallError("io_uring_enter", errno)
