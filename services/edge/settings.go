@@ -89,6 +89,7 @@ func (e *Edge) followSettings() {
 	e.drain.Follow(func() *drain.Config { return &e.current().draining })
 	e.admission.refusals.Follow(func() *admit.RefusalThrottle { return &e.current().RefusalThrottle })
 	e.clients.sockets.Follow(func() *socket.Settings { return e.current().sockets })
+	e.hub.SendQueueBytes = func() int { return e.current().sockets.SendQueueBytes() }
 
 	for _, p := range e.clients.mounts {
 		p.authorizer.Follow(func() *admit.Rules { return p.current().admission })

@@ -29,6 +29,14 @@ type Limits struct {
 	Scarce func() bool  // returns true if memory is short; then no queue may exceed Bytes. nil never reports it
 }
 
+// Most returns the size that the queue of a client that keeps reading may reach at the moment.
+func (l Limits) Most() int {
+	if l.Scarce != nil && l.Scarce() {
+		return l.Bytes
+	}
+	return Burst * l.Bytes
+}
+
 // Reader tracks how fast one client reads. The zero value is ready. It is not safe for
 // concurrent use.
 type Reader struct {

@@ -12,12 +12,10 @@ import (
 const stepSize = 1024
 
 // A backlog is full above a size that grows with its topic. That bounds the memory of all backlogs by the
-// subscribers, and leaves the most room where a broadcast takes longest. The maximum lets a client's send queue take
-// its share at once; see [Hub.Expedite].
+// subscribers, and leaves the most room where a broadcast takes longest.
 const (
 	backlogBytesPerSubscriber = 32
 	minBacklogBytes           = 64 << 10
-	maxBacklogBytes           = 1 << 20
 )
 
 // maxVisits bounds the work in all backlogs together, and so the time for which a message or the news of a gap waits
@@ -224,7 +222,11 @@ func (h *Hub) progressIfFull(name string) <-chan struct{} {
 		return nil
 	}
 
-	limit := min(max(backlogBytesPerSubscriber*len(t.members), minBacklogBytes), maxBacklogBytes)
+	limit := max(backlogBytesPerSubscriber*len(t.members), minBacklogBytes)
+	if h.SendQueueBytes != nil {
+		limit = min(limit, h.SendQueueBytes()/2) // [Hub.Expedite] puts all of it into a queue that may not be empty
+	}
+
 	if t.backlog.bytes <= limit && h.counts.visits.Load() <= maxVisits {
 		return nil
 	}

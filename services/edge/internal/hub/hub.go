@@ -96,6 +96,9 @@ type Hub struct {
 	// AwaitWriters slows the backlogs down while the edge cannot write as fast. It may be nil. Set it before the first
 	// delivery.
 	AwaitWriters func()
+	// SendQueueBytes returns the size above which a client's send queue overflows at the moment. It may be nil. Set it
+	// before the first delivery.
+	SendQueueBytes func() int
 
 	interest  Interest
 	histories Histories

@@ -296,14 +296,14 @@ func (k Kick) closesSocket(s *step) bool {
 // matches reports whether the kick concerns a channel, or the messages that wait in its queue.
 func (k Kick) matches(s *step, c *Channel) bool {
 	nothingToEnd := c.phase == ended && len(c.waiting()) == 0
-	if nothingToEnd || !k.covers(c) {
+	if nothingToEnd || !k.Covers(c) {
 		return false
 	}
 	return k.User == "" || k.User == s.userOf(c) || c.pendingJoin().concernsWarned(s, k)
 }
 
-// covers reports whether the topic of the kick includes the channel, whoever its user is.
-func (k Kick) covers(c *Channel) bool {
+// Covers reports whether the topic of the kick includes the channel, whoever its user is.
+func (k Kick) Covers(c *Channel) bool {
 	if k.Topic == "" || k.Topic == c.topic || k.Topic == c.Name() {
 		return true
 	}

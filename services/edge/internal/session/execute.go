@@ -54,7 +54,7 @@ func (s *Session) call(effect protocol.Effect) {
 		p := e.Push
 		e.Caller.Trace = spanOf(p.Span()).context
 		deps.Backend.Push(e.Namespace, e.Caller, e.Event, e.Ref, e.Payload, func(r protocol.PushResponse, err error) {
-			s.expedite("") // the edge does not know the topics of a handler's broadcasts
+			s.expedite(func(*protocol.Channel) bool { return true }) // the edge does not know the topics of a handler's broadcasts
 			s.post(protocol.PushReplied{Push: p, Response: r, Err: err})
 		})
 	case protocol.CallJoin:

@@ -17,11 +17,13 @@ func TestRepliesAndKicksFollowABacklogWithoutWaitingForIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		act  func(*client)
 		want string
+		then string // when the backlog continues
 	}{
-		"a relayed push":      {func(c *client) { c.text(`["1","2","large","say",{}]`) }, "last say phx_reply"},
-		"a push to a handler": {func(c *client) { c.text(`["1","2","app","echo",{}]`) }, "last phx_reply"},
-		"a kick":              {func(c *client) { c.session.Disconnect("", "large", "") }, "last phx_close"},
-		"a disconnect":        {func(c *client) { c.session.Disconnect("", "", "") }, "last"},
+		"a relayed push":      {func(c *client) { c.text(`["1","2","large","say",{}]`) }, "last say phx_reply", ""},
+		"a push to a handler": {func(c *client) { c.text(`["1","2","app","echo",{}]`) }, "last phx_reply", ""},
+		"a kick":              {func(c *client) { c.session.Disconnect("", "large", "") }, "last phx_close", ""},
+		"a disconnect":        {func(c *client) { c.session.Disconnect("", "", "") }, "last", ""},
+		"a kick elsewhere":    {func(c *client) { c.session.Disconnect("", "app", "") }, "phx_close", "last"},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			b := &backend{}
@@ -43,8 +45,8 @@ func TestRepliesAndKicksFollowABacklogWithoutWaitingForIt(t *testing.T) {
 			}
 
 			resume()
-			if got := eventsOf(one); got != "" {
-				t.Errorf("after %s, the backlog has also delivered %q", name, got)
+			if got := eventsOf(one); got != c.then {
+				t.Errorf("after %s, the backlog has delivered %q, want %q", name, got, c.then)
 			}
 		})
 	}

@@ -170,13 +170,14 @@ func (s *Session) move(closeConn func() bool) bool {
 // the socket is being closed, and how many channels ended. A join that learns its user later needs
 // [Directory.KeepKick].
 func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels int) {
-	s.expedite("")
+	kick := protocol.Kick{User: user, Topic: topic, Reason: reason}
+	s.expedite(kick.Covers)
 
 	var bans []protocol.Banned
 	s.run(func() {
 		var few [2]string
 		users := s.users(few[:0]) // before the kick ends the channels that name them
-		fx := s.step(protocol.Kick{User: user, Topic: topic, Reason: reason})
+		fx := s.step(kick)
 		for _, effect := range fx {
 			if ban, ok := effect.(protocol.Banned); ok {
 				bans = append(bans, ban)
@@ -200,21 +201,19 @@ func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels 
 	return false, len(bans)
 }
 
-// expedite sends the client the broadcasts that wait for it in the backlog of a topic, or of all its topics if topic is
-// empty. That keeps the next reply or close behind them, however long the other subscribers need.
-func (s *Session) expedite(topic string) {
+// expedite sends the client the broadcasts that wait for it in the backlogs of the selected channels. That keeps
+// the next reply or close behind them, however long the other subscribers need.
+func (s *Session) expedite(selects func(*protocol.Channel) bool) {
 	if !s.shared.Hub.HasBacklogs() {
 		return
 	}
 
 	s.mu.Lock()
-	receiving := slices.Collect(s.client.Receiving)
+	selected := slices.DeleteFunc(slices.Collect(s.client.Receiving), func(c *protocol.Channel) bool { return !selects(c) })
 	s.mu.Unlock()
 
-	for _, c := range receiving {
-		if topic == "" || topic == c.Topic() {
-			s.shared.Hub.Expedite(c.Topic(), channelOf(c))
-		}
+	for _, c := range selected {
+		s.shared.Hub.Expedite(c.Topic(), channelOf(c))
 	}
 }
 

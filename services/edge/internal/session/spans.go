@@ -65,7 +65,7 @@ func (s *Session) publish(e protocol.Publish) {
 
 // published reports the result of a push, behind the broadcast that it has caused.
 func (s *Session) published(p *protocol.Push, topic string, err error) {
-	s.expedite(topic)
+	s.expedite(func(c *protocol.Channel) bool { return c.Topic() == topic })
 	s.post(protocol.Published{Push: p, Err: err})
 }
 

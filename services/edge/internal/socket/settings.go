@@ -13,6 +13,9 @@ type Settings struct {
 	mounts     []MountConfig // in the order of [Options.Mounts]
 }
 
+// SendQueueBytes returns the size that a send queue may reach at the moment. Other transports have the same limits.
+func (s *Settings) SendQueueBytes() int { return s.conns.Backlog.Most() }
+
 // NewSettings returns settings for s, with the options of each of its mounts. Of the limits, it
 // uses OutboxBytes and SendBuffer. They have no effect yet: see [Server.Follow].
 func (s *Server) NewSettings(limits Limits, mounts []MountConfig) *Settings {
