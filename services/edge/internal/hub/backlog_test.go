@@ -15,6 +15,8 @@ import (
 	"github.com/skein-mesh/skein/internal/testkit"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/queue"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/backlog"
 	"github.com/skein-mesh/skein/services/edge/internal/hub"
 )
 
@@ -175,6 +177,22 @@ func TestGapsOfALargeTopicWaitInItsBacklog(t *testing.T) {
 	}
 }
 
+func TestFailedLargeTopicConfirmsNoRejoin(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h, _, resume := stalled(t, 2*hub.StepSize)
+		meanwhile, again := listen(1), listen(1)
+		h.Fail(everyTopic)
+		h.Join("t", meanwhile)
+
+		resume()
+		h.Join("t", again)
+		time.Sleep(time.Second) // virtual time
+		synctest.Wait()
+		meanwhile.got(t, "joined", "failed")
+		again.got(t)
+	})
+}
+
 func TestLargeTopicDelaysOnlyWhatMustFollowIt(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, all, resume := stalled(t, 2*hub.StepSize)
@@ -243,6 +261,48 @@ func TestBacklogIsBoundedByItsSubscribers(t *testing.T) {
 			if accepted.Load() != 60 {
 				t.Errorf("the source has passed on %d of 60 broadcasts", accepted.Load())
 			}
+		})
+	}
+}
+
+func TestSendQueueTakesAClientsShareOfAFullBacklog(t *testing.T) {
+	for name, limits := range map[string]backlog.Limits{
+		"the defaults":   {Bytes: 256 << 10},
+		"a short memory": {Bytes: 256 << 10, Scarce: func() bool { return true }},
+		"a small queue":  {Bytes: 32 << 10},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			limits.Now = func() int64 { return 1 }
+			h, all, resume := stalled(t, 16_000)
+			h.SendQueueBytes = limits.Most
+			b := broadcast()
+			b.Payload = fmt.Appendf(nil, "%q", strings.Repeat("x", 4000))
+			go func() {
+				for range 150 {
+					h.Deliver(b)
+					for waited := true; waited; {
+						waited = h.AwaitRoom("t")
+					}
+				}
+			}()
+			synctest.Wait()
+
+			h.Expedite("t", all[1])
+			var unread backlog.Queue
+			for i, text := range all[1].log {
+				if fits, _ := unread.Push(wsframe.New(wsframe.Text, []byte(text)), limits); !fits {
+					t.Errorf("with %s, the send queue overflows at %d of %d broadcasts", name, i, len(all[1].log))
+					break
+				}
+			}
+			if len(all[1].log) < 20 {
+				t.Errorf("with %s, the backlog had only %d broadcasts", name, len(all[1].log))
+			}
+
+			for _, l := range all {
+				h.Leave("t", l, nil)
+			}
+			resume()
 		})
 	}
 }

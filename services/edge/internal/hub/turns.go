@@ -34,8 +34,8 @@ func (t *failTurns) take() time.Duration {
 	return wait % failSpread
 }
 
-// failInTurns removes a confirmed topic without a history, and ends each channel when it has its turn. A large topic
-// stays if a channel has joined it in the meantime, until the uplink fails it again.
+// failInTurns removes a confirmed topic without a history, and ends each channel when it has its turn. That includes the
+// channels that join a large topic in the meantime, because the topic would otherwise confirm all rejoins.
 func (h *Hub) failInTurns(sh *shard, t *topic) {
 	fail := func(s Subscriber) {
 		h.remove(sh, t, s)
@@ -49,7 +49,10 @@ func (h *Hub) failInTurns(sh *shard, t *topic) {
 		}
 	}
 	forget := func() {
-		if len(t.members) == 0 && sh.topics[t.name] == t {
+		for len(t.members) > 0 {
+			fail(t.members[len(t.members)-1])
+		}
+		if sh.topics[t.name] == t {
 			h.forget(sh, t)
 		}
 	}
