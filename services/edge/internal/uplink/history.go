@@ -138,7 +138,7 @@ type historyCall struct {
 	repairs  bool          // the hub waits for it
 	queued   time.Duration // start of its wait, by [requestQueue.clock]
 	deadline time.Time     // of its wait in the queue, unless it repairs
-	began    time.Time     // of the first request since the last response; zero before it
+	failing  time.Duration // of its failed requests and their pauses since the last response, without the queue
 	page     *hub.Page
 	bytes    int
 	epoch    uint64 // of the next request
@@ -190,9 +190,6 @@ func (c *historyCall) request() {
 	}
 
 	r, sent := c.reader, time.Now()
-	if c.began.IsZero() {
-		c.began = sent
-	}
 	r.source.ReadHistory(c.trace, req, func(resp *meshv1.ReadHistoryResponse, err error) {
 		if err != nil {
 			go c.fail(err, time.Since(sent)) // a source can refuse immediately, while the caller holds a lock
@@ -210,17 +207,20 @@ const retryInterval = 50 * time.Millisecond
 
 // fail handles a request that has ended with an error after some time.
 func (c *historyCall) fail(err error, took time.Duration) {
-	r := c.reader
+	// A client repeats a refused join itself, but a refused repair would end all channels of its topic.
 	unanswered := errors.Is(err, channel.ErrUnavailable) || errors.Is(err, channel.ErrTimeout)
-	if !unanswered {
-		took = 0
+	again := unanswered || (c.repairs && errors.Is(err, channel.ErrOverloaded))
+	if !again {
+		took = 0 // a final error is a result, so the queue has lost no time
 	}
+
+	r := c.reader
 	r.queue.finished(took)
 	r.beginRequests()
 
-	// A client repeats a refused join itself, but a refused repair would end all channels of its topic.
-	again := unanswered || (c.repairs && errors.Is(err, channel.ErrOverloaded))
-	if again && time.Since(c.began) < r.FailureTimeout.Extend(HistoryTimeout) {
+	c.failing += took
+	if again && c.failing < r.FailureTimeout.Extend(HistoryTimeout) {
+		c.failing += retryInterval
 		time.AfterFunc(retryInterval, func() { c.next(c.after) })
 		return
 	}
@@ -230,7 +230,7 @@ func (c *historyCall) fail(err error, took time.Duration) {
 // handle adds a response to the page. The call then ends, unless it needs another request: from an earlier offset if
 // some of the latest broadcasts may be missing, or for the continuation if the page has not reached the end.
 func (c *historyCall) handle(resp *meshv1.ReadHistoryResponse) {
-	c.began = time.Time{}
+	c.failing = 0
 	last := channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}
 	interrupted := !resp.GetComplete() || last.Epoch != c.page.Last.Epoch
 	if len(c.page.Broadcasts) > 0 && interrupted {

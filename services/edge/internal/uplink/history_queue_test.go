@@ -85,11 +85,35 @@ func TestEveryTopicIsRepairedWhileItsOwnerResponds(t *testing.T) {
 	}
 }
 
+func TestRepairOutlastsTwoFailuresBehindManyOthers(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var attempts atomic.Int64
+		source := &distant{respond: func(topic string) (time.Duration, error) {
+			if topic == "0" && attempts.Add(1) <= 2 {
+				return time.Millisecond, channel.ErrUnavailable
+			}
+			return healthy(topic)
+		}}
+		r := uplink.NewHistoryReader(source, decode)
+		var repairs crowd
+		for i := range 10_000 {
+			r.Read(fmt.Sprint(i), at(1), repairs.result())
+		}
+
+		repairs.Wait()
+		if repairs.failed.Load() != 0 || attempts.Load() != 3 {
+			t.Errorf("%d repairs failed, and the first had %d attempts, want 0 and 3", repairs.failed.Load(), attempts.Load())
+		}
+	})
+}
+
 func TestRepairsFailInTimeHoweverManyWait(t *testing.T) {
-	for _, takes := range []time.Duration{10 * time.Millisecond, 6 * time.Second} {
+	for takes, failure := range map[time.Duration]error{
+		10 * time.Millisecond: channel.ErrTimeout, 6 * time.Second: channel.ErrTimeout, 20 * time.Millisecond: channel.ErrOverloaded,
+	} {
 		for _, size := range []int{1_000, 10_000} {
 			testkit.Bubble(t, func(t *testing.T) {
-				source := &distant{respond: func(string) (time.Duration, error) { return takes, channel.ErrTimeout }}
+				source := &distant{respond: func(string) (time.Duration, error) { return takes, failure }}
 				r := uplink.NewHistoryReader(source, decode)
 				var repairs crowd
 				began := time.Now()
