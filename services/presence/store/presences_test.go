@@ -259,6 +259,26 @@ func TestLastClientsOfAStoppedEdgeSeeEachOther(t *testing.T) {
 	next.receives("state +a2:bob")
 }
 
+func TestTopicThatReturnsWhileItsClientsMoveWaitsForAllEdges(t *testing.T) {
+	w, e := newWorld(t, 3)
+	old, a, b := e[0], e[1], e[2]
+	old.reports(watch(1, "o1:ann"))
+	old.reports(&meshv1.TrackChange{Moving: []string{"o1"}, Unwatch: true})
+	old.detach()
+	w.pass(store.TickInterval)
+
+	w.Announcing(a.at, w.now)
+	a.reports(watch(1, "a1:ann"))
+	a.announced(8)
+	a.receives()
+
+	w.Announcing(b.at, w.now)
+	b.reports(watch(1, "b1:bob"))
+	b.announced(8)
+	w.pass(store.SyncTimeout)
+	a.receives("state +b1:bob")
+}
+
 func TestMovingPresenceEnds(t *testing.T) {
 	w, e := newWorld(t, 2)
 	a, b := e[0], e[1]

@@ -8,11 +8,12 @@ import (
 )
 
 // begin starts a topic with its first edge or backend. It is synced immediately if all
-// edges have reported everything. A topic whose clients are all moving only continues.
+// edges have reported everything. A topic whose clients are all moving only continues,
+// unless a takeover may bring users from another instance.
 func (l *Store) begin(t *topic, now time.Time) {
 	l.openSites(t)
 	all := l.agreed && !now.Before(l.fresh)
-	if t.synced && (all || t.hasMoving()) {
+	if t.synced && (all || !l.takeover && t.hasMoving()) {
 		return
 	}
 
