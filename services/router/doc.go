@@ -9,9 +9,9 @@
 // the queues of edges, routers and backends. Otherwise it forwards the message once to
 // the owner. The pump of each stream sends the messages of its queue.
 //
-// Package httpapi serves backends over HTTP. It calls package api as a function, and for
-// streams through an in-memory gRPC server. Like the calls at the gRPC port, both pass
-// the chain in chain.go, which checks the API key, writes the audit log, and waits for the fleet.
+// Package httpapi serves backends over HTTP. It calls the methods of package api as
+// functions. Like the calls at the gRPC port, these pass the chain in chain.go, which
+// checks the API key, writes the audit log, and waits for the fleet.
 //
 // Two calls do not pass the exchange: the router sends a Disconnect of a backend to all
 // edges, and a Poll of one edge to another edge. Both use the streams of the edges. The exchange

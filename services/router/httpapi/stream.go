@@ -3,19 +3,25 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"mime"
 	"net/http"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 )
+
+// lastWriteTime is how long a caller may take to read the error that its Grpc-Timeout causes.
+const lastWriteTime = time.Second
 
 // framing separates the messages of a stream.
 type framing struct{ contentType, before, after string }
 
 // framingOf returns server-sent events for a caller that asks for them, and otherwise one message on each line.
 func framingOf(r *http.Request) framing {
-	if slices.Contains(r.Header["Accept"], eventStream) || r.Header.Get("Content-Type") == eventStream {
+	sent, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // a missing or invalid type asks for nothing
+	if slices.Contains(r.Header["Accept"], eventStream) || sent == eventStream {
 		return framing{eventStream, "data: ", "\n\n"}
 	}
 	return framing{linesType, "", "\n"}
@@ -27,6 +33,11 @@ func (d *dispatcher) stream(ctx context.Context, w http.ResponseWriter, r *http.
 	req := to.streamRequest.ProtoReflect().New().Interface()
 	if _, err := decodeBody(r, req); err != nil {
 		return err
+	}
+
+	// The service cannot see its context end while it waits for a caller that does not read.
+	if deadline, set := ctx.Deadline(); set {
+		_ = http.NewResponseController(w).SetWriteDeadline(deadline.Add(lastWriteTime)) // a closed connection fails the write
 	}
 
 	f := framingOf(r)

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,12 +46,13 @@ func TestSubscriptions(t *testing.T) {
 		`{"result":{"message":{"topic":"room:1","event":"b","binary":""}}}`,
 		`{"error":{"code":429,"status":"RESOURCE_EXHAUSTED","message":"too slow"}}`,
 	}
-	for _, c := range []struct{ accept, contentType, before string }{
-		{"", "application/x-ndjson", ""},
-		{"text/event-stream", "text/event-stream", "data: "},
+	for _, c := range []struct{ header, accept, contentType, before string }{
+		{"Accept", "", "application/x-ndjson", ""},
+		{"Accept", "text/event-stream", "text/event-stream", "data: "},
+		{"Content-Type", "text/event-stream; charset=utf-8", "text/event-stream", "data: "},
 	} {
 		s := serve(t, &backend{steps: steps(), fails: status.Error(codes.ResourceExhausted, "too slow")})
-		resp := s.request(t.Context(), t, "POST /v1/subscribe", rooms, "Accept", c.accept)
+		resp := s.request(t.Context(), t, "POST /v1/subscribe", rooms, c.header, c.accept)
 		if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != c.contentType {
 			t.Errorf("%q: %s, %s", c.accept, resp.Status, resp.Header.Get("Content-Type"))
 		}
@@ -100,6 +102,18 @@ func TestDisconnectEndsSubscription(t *testing.T) {
 	select {
 	case <-b.ended:
 	case <-time.After(timeout):
+		t.Error("the subscription did not end")
+	}
+}
+
+func TestTimeoutEndsTheSubscriptionOfACallerThatDoesNotRead(t *testing.T) {
+	large := &routerv1.Message{Topic: "room:1", Event: "e", Payload: binaryPayload(make([]byte, 512<<10)...)}
+	step := &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: large}}
+	b := &backend{steps: slices.Repeat([]*routerv1.SubscribeResponse{step}, 200), ended: make(chan struct{})}
+	serve(t, b).request(t.Context(), t, "POST /v1/subscribe", rooms, "Grpc-Timeout", "2S")
+	select {
+	case <-b.ended:
+	case <-time.After(2 * timeout):
 		t.Error("the subscription did not end")
 	}
 }
