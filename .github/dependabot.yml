@@ -47,6 +47,14 @@ updates:
     directory: /deploy/docker
     schedule: {interval: weekly}
 
+  - package-ecosystem: docker-compose
+    directories: [/deploy/compose, /deploy/observability]
+    schedule: {interval: weekly}
+    groups:
+      images: {patterns: ["*"]}
+    ignore:
+      - dependency-name: skein-*
+
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/*]
     schedule: {interval: weekly}
