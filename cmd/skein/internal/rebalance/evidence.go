@@ -200,7 +200,8 @@ func (v *evidence) count(group string) (t tally) {
 func (v *evidence) usual() tally {
 	t := v.count(v.from)
 	for _, p := range v.processes {
-		if v.established && p.last.GetGroup() == v.to {
+		servedBefore := v.established && p.first != nil
+		if servedBefore && p.last.GetGroup() == v.to {
 			t.add(&process{first: p.first, last: p.first}) // as if it had not reported since the start
 		}
 	}

@@ -44,6 +44,21 @@ func (f busyFleet) judge(canary bool) string {
 	return ""
 }
 
+func TestEdgeThatStartsLaterIsNotTakenForOneOfTheLastRelease(t *testing.T) {
+	edge := func(id, group string) *fleetv1.Edge {
+		return &fleetv1.Edge{Id: id, Group: group, Activity: &fleetv1.Activity{RejectedJoiners: new(uint64)}}
+	}
+	first := []*fleetv1.Edge{edge("b1", "blue"), edge("g1", "green")}
+	stored := &fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
+	v := newEvidence(stored, snapshot{at: time.Unix(1, 0), edges: first})
+	v.established = true
+	v.note(snapshot{at: time.Unix(2, 0), edges: append(first, edge("g2", "green"))})
+
+	if usual := v.usual(); usual.lacksOtherPushers || usual.lacksStreams {
+		t.Errorf("the baseline lacks counters that all edges report: %+v", usual)
+	}
+}
+
 // closing is a green that closes some of its clients after 3 s. Meanwhile it gets clients that blue closes as well,
 // which reconnect to it for 8 s, and are closed every 2 s.
 func closing(clients, closed, misbehaving uint64) func(uint64) *fleetv1.Edge {
