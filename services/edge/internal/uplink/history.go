@@ -234,7 +234,7 @@ func (c *historyCall) handle(resp *meshv1.ReadHistoryResponse) {
 	last := channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}
 	interrupted := !resp.GetComplete() || last.Epoch != c.page.Last.Epoch
 	if len(c.page.Broadcasts) > 0 && interrupted {
-		c.page = &hub.Page{} // the beginning of the page has expired
+		c.page, c.bytes = &hub.Page{}, 0 // the beginning of the page has expired
 	}
 	c.page.Last = last
 	c.page.Erased = resp.GetErasedOffset()
