@@ -29,7 +29,7 @@ func disconnectEffect(ctx context.Context, f Fleet, a *arguments) (effect, error
 	}
 
 	list, err := f.connections(ctx, &adminv1.ListConnectionsRequest{User: a.User, PageSize: 1})
-	found := tally{n: list.GetMatched()}
+	found := clientCount{n: list.GetMatched()}
 	for _, e := range list.GetUnresponsive() {
 		found.uncounted = append(found.uncounted, e.GetEdge())
 	}
@@ -39,13 +39,13 @@ func disconnectEffect(ctx context.Context, f Fleet, a *arguments) (effect, error
 	}, err
 }
 
-// tally is a number of clients, without those of the edges that did not respond.
-type tally struct {
+// clientCount is a number of clients, without those of the edges that did not respond.
+type clientCount struct {
 	n         uint64
 	uncounted []string
 }
 
-func (t tally) rows() [][2]string {
+func (t clientCount) rows() [][2]string {
 	if len(t.uncounted) == 0 {
 		return nil
 	}
@@ -63,9 +63,9 @@ func disconnect(ctx context.Context, f Fleet, a *arguments) (string, error) {
 }
 
 // subscribers returns the number of channels of a topic.
-func subscribers(ctx context.Context, f Fleet, topic string) (tally, error) {
+func subscribers(ctx context.Context, f Fleet, topic string) (clientCount, error) {
 	trace, err := f.trace(ctx, topic)
-	var clients tally
+	var clients clientCount
 	for _, r := range trace.GetReceivers() {
 		clients.n += r.GetChannels()
 		if r.GetProblem() != "" {

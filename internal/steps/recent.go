@@ -34,11 +34,11 @@ type Recent struct {
 	limits     [allLimits]reached
 
 	mu      sync.Mutex // guards the fields below
-	reasons map[string]*tally
+	reasons map[string]*reasonCount
 }
 
-// tally counts the refusals for one reason.
-type tally struct {
+// reasonCount counts the refusals for one reason.
+type reasonCount struct {
 	window
 
 	totals  map[string]uint64 // since the start, by what was refused
@@ -56,7 +56,9 @@ type Count struct {
 }
 
 // NewRecent returns a Recent that writes to log.
-func NewRecent(log *slog.Logger) *Recent { return &Recent{log: log, reasons: map[string]*tally{}} }
+func NewRecent(log *slog.Logger) *Recent {
+	return &Recent{log: log, reasons: map[string]*reasonCount{}}
+}
 
 // Add counts a refusal. It logs what and args, unless it logged the same reason less than
 // a second ago.
@@ -84,7 +86,7 @@ func (r *Recent) Count(reason, what string, now time.Time) (skipped int, shown b
 		if len(r.reasons) >= maxReasons {
 			return 0, false
 		}
-		t = &tally{totals: map[string]uint64{}}
+		t = &reasonCount{totals: map[string]uint64{}}
 		r.reasons[reason] = t
 	}
 

@@ -25,15 +25,15 @@ type instruments struct {
 	hasNamespace func(topics string) bool
 
 	mu        sync.Mutex // guards the fields below, and the tallies
-	kinds     map[kind]*tally
+	kinds     map[kind]*callCounts
 	durations map[string]*latency.Histogram // by namespace
 }
 
 // kind has the attributes of all metrics of calls.
 type kind struct{ method, namespace string }
 
-// tally counts the calls of one kind.
-type tally struct {
+// callCounts counts the calls of one kind.
+type callCounts struct {
 	kind
 
 	labels            []metric.RecordOption // building them costs more than a measurement
@@ -57,7 +57,7 @@ func newInstruments(meter metric.Meter, hasNamespace func(topics string) bool) (
 
 	m := &instruments{
 		duration: duration, hasNamespace: hasNamespace,
-		kinds: map[kind]*tally{}, durations: map[string]*latency.Histogram{},
+		kinds: map[kind]*callCounts{}, durations: map[string]*latency.Histogram{},
 	}
 	_, err5 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		m.mu.Lock()
@@ -131,7 +131,7 @@ func (c *Callout) Activity() []*fleetv1.HandlerCalls {
 // watch records the metrics of one call: queued, in progress, and completed.
 type watch struct {
 	*instruments
-	*tally
+	*callCounts
 
 	began time.Time
 }
@@ -144,7 +144,7 @@ func (m *instruments) begin(o callSpec) watch {
 	t := m.kinds[k]
 	if t == nil {
 		labels := metric.WithAttributes(attribute.String("method", k.method), attribute.String("namespace", k.namespace))
-		t = &tally{kind: k, labels: []metric.RecordOption{labels}, ended: map[outcome]uint64{}}
+		t = &callCounts{kind: k, labels: []metric.RecordOption{labels}, ended: map[outcome]uint64{}}
 		m.kinds[k] = t
 	}
 

@@ -34,15 +34,15 @@ type flusher struct {
 	dirty []*nativeConn
 
 	// Owned by run.
-	batch  []*nativeConn
-	long   []*nativeConn // of the batch, whose send queue is still half full after its write
-	frames []wsframe.Frame
-	offset int // bytes of the first frame that were already written
-	gather []byte
-	tally  tally
-	behind int32       // 1 while this flusher counts in [Server.behind], otherwise 0
-	ring   *uring.Ring // nil if the flusher uses send(2)
-	flight []write     // the writes that are queued in ring
+	batch     []*nativeConn
+	long      []*nativeConn // of the batch, whose send queue is still half full after its write
+	frames    []wsframe.Frame
+	offset    int // bytes of the first frame that were already written
+	gather    []byte
+	uncounted writeCounts
+	behind    int32       // 1 while this flusher counts in [Server.behind], otherwise 0
+	ring      *uring.Ring // nil if the flusher uses send(2)
+	flight    []write     // the writes that are queued in ring
 
 	plaintext []byte // frames that are gathered for encryption
 }
@@ -54,8 +54,8 @@ type write struct {
 	encrypted int // with TLS: bytes of the send queue in data, which leave it even if the socket is full
 }
 
-// tally counts the work of a flusher since the last call of count.
-type tally struct{ frames, bytes, writes, stalls int64 }
+// writeCounts counts the work of a flusher since the last call of count.
+type writeCounts struct{ frames, bytes, writes, stalls int64 }
 
 func newFlusher(s *Server) *flusher {
 	return &flusher{
@@ -163,13 +163,13 @@ func (f *flusher) take() bool {
 
 func (f *flusher) count() {
 	n := &f.server.count
-	n.framesOut.Add(f.tally.frames)
-	n.bytesOut.Add(f.tally.bytes)
-	n.writeCalls.Add(f.tally.writes)
-	if f.tally.stalls > 0 {
-		n.stalled.Add(f.tally.stalls)
+	n.framesOut.Add(f.uncounted.frames)
+	n.bytesOut.Add(f.uncounted.bytes)
+	n.writeCalls.Add(f.uncounted.writes)
+	if f.uncounted.stalls > 0 {
+		n.stalled.Add(f.uncounted.stalls)
 	}
-	f.tally = tally{}
+	f.uncounted = writeCounts{}
 }
 
 // flush writes once to a connection, with send(2).
@@ -241,14 +241,14 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 	before := c.core.Out.Len()
 	c.core.Out.Progress(n)
 	c.core.Out.Written(done)
-	f.tally.frames += int64(before - c.core.Out.Len())
-	f.tally.bytes += int64(done)
-	f.tally.writes++
+	f.uncounted.frames += int64(before - c.core.Out.Len())
+	f.uncounted.bytes += int64(done)
+	f.uncounted.writes++
 
 	full := errors.Is(err, unix.EAGAIN)
 	switch {
 	case full && !c.writable: // otherwise the event has already arrived, during the write
-		f.tally.stalls++
+		f.uncounted.stalls++
 		c.blocked = true
 		if !c.stalled {
 			c.stalled = true

@@ -23,12 +23,12 @@ import (
 const (
 	checkInterval = 2 * time.Second
 	checkTimeout  = 1500 * time.Millisecond
-	tallyTime     = 5 * time.Second // a failure counts for one to two times this
+	countPeriod   = 5 * time.Second // a failure counts for one to two times this
 	crashTime     = 2 * time.Minute // for which a crash is reported
 )
 
-// tally counts calls by whether the backend returned a usable response.
-type tally struct{ succeeded, failed int }
+// callCounts counts calls by whether the backend returned a usable response.
+type callCounts struct{ succeeded, failed int }
 
 // backendHealth decides whether a backend fails: at least half of its latest calls did.
 // A failed health check counts as a failed call, so that the failure of a backend
@@ -47,9 +47,9 @@ type backendHealth struct {
 	log    *slog.Logger
 
 	mu           sync.Mutex // guards the fields below
-	current      tally      // the calls until tallyEnds
-	previous     tally      // the calls of the period before; both tallies count
-	tallyEnds    time.Time
+	current      callCounts // the calls until periodEnds
+	previous     callCounts // the calls of the period before; both periods count
+	periodEnds   time.Time
 	checkFailed  bool      // the latest health check failed
 	failingSince time.Time // when the backend began to fail; zero while it does not
 	problem      string    // of the latest failed call
@@ -121,7 +121,7 @@ func (h *backendHealth) recordCheck(ctx context.Context, err error) {
 		h.works = false
 		h.ownError = false
 	case h.checkFailed: // earlier calls failed because the backend was unreachable
-		h.current, h.previous = tally{}, tally{}
+		h.current, h.previous = callCounts{}, callCounts{}
 		h.works = !h.faulty
 	}
 	h.checkFailed = err != nil
@@ -131,19 +131,19 @@ func (h *backendHealth) recordCheck(ctx context.Context, err error) {
 
 // advance forgets calls that are too old to count. The caller holds mu.
 func (h *backendHealth) advance(now time.Time) {
-	if now.Before(h.tallyEnds) {
+	if now.Before(h.periodEnds) {
 		return
 	}
 
 	h.previous = h.current
-	if now.Sub(h.tallyEnds) >= tallyTime {
-		h.previous = tally{}
+	if now.Sub(h.periodEnds) >= countPeriod {
+		h.previous = callCounts{}
 	}
-	h.current = tally{}
-	h.tallyEnds = now.Add(tallyTime)
+	h.current = callCounts{}
+	h.periodEnds = now.Add(countPeriod)
 }
 
-// update derives the state from the tallies, and logs a new failure or a recovery. The caller holds mu.
+// update derives the state from the counts, and logs a new failure or a recovery. The caller holds mu.
 func (h *backendHealth) update(ctx context.Context) {
 	failed := h.current.failed + h.previous.failed
 	succeeded := h.current.succeeded + h.previous.succeeded
@@ -178,7 +178,7 @@ func (h *backendHealth) failing() (fails, busy bool) {
 	}
 
 	// Only a call or a health check updates failingSince, so an overload must also expire without them.
-	recent := time.Since(h.tallyEnds) < tallyTime
+	recent := time.Since(h.periodEnds) < countPeriod
 	return recent, recent
 }
 

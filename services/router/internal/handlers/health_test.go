@@ -66,7 +66,7 @@ func TestHangingHandlersAreReported(t *testing.T) {
 		for range 5 {
 			w.expect(w.call(t.Context(), "join", "room:1"), codes.OK)
 		}
-		time.Sleep(2 * tallyTime) // virtual time
+		time.Sleep(2 * countPeriod) // virtual time
 		hangs.Store(true)
 		w.expect(w.call(t.Context(), "join", "room:1"), codes.DeadlineExceeded)
 		if got := w.subjects(); got != "passthrough:///chat:1" {

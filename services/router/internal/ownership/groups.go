@@ -64,7 +64,7 @@ type Groups struct {
 	mu             sync.Mutex                // guards the fields below
 	own            []string                  // the routers that gossip lists now
 	met            map[ring.Member]time.Time // when it last listed each
-	edges          map[string]*witness       // by id
+	edges          map[string]*edgeReport    // by id
 	startedAt      time.Time
 	standingSince  time.Time // when the standing began
 	apartSince     time.Time // since when both groups have edges; zero if they do not
@@ -80,8 +80,8 @@ type Sites interface {
 	Relays() bool
 }
 
-// witness is what one edge has reported. It is kept while the edge is attached, or for probeLifetime after heardAt.
-type witness struct {
+// edgeReport is what one edge has reported. It is kept while the edge is attached, or for probeLifetime after heardAt.
+type edgeReport struct {
 	attached    bool                 // it has a stream to this router
 	servesOther bool                 // it counted for another group in the last verdict
 	adopted     []string             // the routers that it serves, according to its stream
@@ -93,7 +93,7 @@ type witness struct {
 // NewGroups returns the state of a router that starts.
 func NewGroups(self ring.Member, now time.Time) *Groups {
 	g := &Groups{
-		own: []string{self.ID}, met: map[ring.Member]time.Time{self: now}, edges: map[string]*witness{},
+		own: []string{self.ID}, met: map[ring.Member]time.Time{self: now}, edges: map[string]*edgeReport{},
 		startedAt: now, standingSince: now,
 	}
 	g.verdict.Store(&Verdict{})
@@ -133,7 +133,7 @@ func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	w := g.ensureWitness(edge)
+	w := g.ensureReport(edge)
 	w.attached = true
 	w.adopted = routers
 	w.probe = &meshv1.ProbeRequest{Reaches: w.probe.GetReaches()} // the rest was about an earlier view
@@ -144,7 +144,7 @@ func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 func (g *Groups) Detached(edge string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.ensureWitness(edge).attached = false
+	g.ensureReport(edge).attached = false
 }
 
 // Probed records a probe, and reports whether its edge serves another group.
@@ -152,7 +152,7 @@ func (g *Groups) Probed(probe *meshv1.ProbeRequest, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	w := g.ensureWitness(probe.GetEdge())
+	w := g.ensureReport(probe.GetEdge())
 	w.probe = probe
 	w.heardAt = now
 	g.judge(now)
@@ -173,7 +173,7 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 		return false
 	}
 
-	w := g.ensureWitness(edge)
+	w := g.ensureReport(edge)
 	if now.Sub(w.deterredAt) > probeLifetime {
 		w.deterredAt = now
 		w.heardAt = now
@@ -187,16 +187,16 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 	return false
 }
 
-func (g *Groups) ensureWitness(edge string) *witness {
+func (g *Groups) ensureReport(edge string) *edgeReport {
 	if g.edges[edge] == nil {
-		g.edges[edge] = &witness{}
+		g.edges[edge] = &edgeReport{}
 	}
 	return g.edges[edge]
 }
 
 // otherGroup returns the routers that an edge serves, unless this router has met one of them.
 // The stream of an edge names them without their incarnations.
-func (g *Groups) otherGroup(w *witness) (routers []ring.Member) {
+func (g *Groups) otherGroup(w *edgeReport) (routers []ring.Member) {
 	if w.attached {
 		for _, id := range w.adopted {
 			routers = append(routers, ring.Member{ID: id})
@@ -215,7 +215,7 @@ func (g *Groups) otherGroup(w *witness) (routers []ring.Member) {
 	return routers
 }
 
-// judge derives a new verdict from the witnesses. The caller holds mu.
+// judge derives a new verdict from the reports of the edges. The caller holds mu.
 func (g *Groups) judge(now time.Time) {
 	v := &Verdict{Own: g.own}
 

@@ -49,7 +49,7 @@ func (e *edge) register() {
 }
 
 // fleet decides which edges exist, and whether all of them have reported. A router is the
-// witness for both: without one, an instance that is cut off would report every user as offline.
+// source for both: without one, an instance that is cut off would report every user as offline.
 type fleet struct {
 	self ring.Member
 	view ring.Ring
