@@ -14,11 +14,11 @@ import (
 
 // Limits of [Recent].
 const (
-	maxReasons = 64
+	maxReasons = 64          // refusals with any further reason are neither counted nor logged
 	perLine    = time.Second // minimum time between two log lines with the same reason
 )
 
-// Recent counts the refusals of the last ten minutes by reason. It logs at most one
+// Recent counts the refusals of the last ten minutes for the first [maxReasons] reasons. It logs at most one
 // refusal per second for each reason, so that no client can fill the disk. It also has the
 // [Counter] of each step. All methods may be called concurrently. A nil Recent ignores [Recent.Add] and the other
 // reports of events, but not every method accepts nil: [Recent.Count] and those that return findings do not.
@@ -61,7 +61,7 @@ func NewRecent(log *slog.Logger) *Recent {
 }
 
 // Add counts a refusal. It logs what and args, unless it logged the same reason less than
-// a second ago.
+// a second ago. It ignores a new reason once there are [maxReasons].
 func (r *Recent) Add(ctx context.Context, reason, what string, args ...any) {
 	if r == nil {
 		return
@@ -75,7 +75,7 @@ func (r *Recent) Add(ctx context.Context, reason, what string, args ...any) {
 	r.log.WarnContext(ctx, "refused", append([]any{"what", what, "reason", reason, "not_logged", skipped}, args...)...)
 }
 
-// Count counts a refusal without logging it.
+// Count counts a refusal without logging it. It ignores a new reason once there are [maxReasons].
 // It reports whether to log the refusal, and how many refusals were not logged since
 // the last line.
 func (r *Recent) Count(reason, what string, now time.Time) (skipped int, shown bool) {
@@ -122,7 +122,7 @@ func (r *Recent) SetExample(reason, what string, args []any) {
 	}
 }
 
-// Totals returns how often [Recent.Add] was called with what, by reason.
+// Totals returns how many refusals of what [Recent.Add] and [Recent.Count] have counted since the start, by reason.
 func (r *Recent) Totals(what string) map[string]uint64 {
 	if r == nil {
 		return nil

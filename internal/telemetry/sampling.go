@@ -51,7 +51,7 @@ func (r TopicRatio) Validate() error {
 	switch {
 	case r.Topics == "" || len(r.Topics) > MaxTopicName:
 		return fmt.Errorf("topics: must have 1 to %d bytes, got %d", MaxTopicName, len(r.Topics))
-	case !(r.Ratio >= 0 && r.Ratio <= 1): // false for NaN, too
+	case !(r.Ratio >= 0 && r.Ratio <= 1): // the negation also rejects NaN
 		return fmt.Errorf("%.80q: %v is not between 0 and 1", r.Topics, r.Ratio)
 	}
 	return nil

@@ -2,6 +2,9 @@
 // should have, the weights for load balancers, and how many connections each edge should
 // move. It does no I/O, and the caller passes the time.
 //
+// A rollout moves the clients of one group of edges, its source, to another group. Package choice explains the chosen
+// and the waiting group of a blue-green deployment, and the abort and the canary of a rollout.
+//
 // # Data flow
 //
 // A [Planner] processes a [Sample] of the fleet every second:

@@ -57,8 +57,8 @@ func (r release) String() string {
 // pool is a set of edges that are balanced with each other.
 type pool struct {
 	nodes     []*node // serving edges, sorted by id
-	count     int     // connections of the pool, including those of draining edges
-	leaving   int     // connections on draining edges
+	count     int     // connections of the pool, including those of edges that do not serve
+	leaving   int     // connections on edges that do not serve, such as draining ones
 	away      int     // moved connections that have not reconnected yet
 	newest    release // target of a rolling restart, or zero
 	from      string  // the source, which is the group that the rollout empties; only with inRollout
@@ -104,6 +104,9 @@ func newFleet(s Sample, factor func(*fleetv1.Edge) float64) *fleet {
 		f.nodes = append(f.nodes, n)
 	}
 	slices.SortFunc(f.nodes, func(a, b *node) int { return cmp.Compare(a.GetId(), b.GetId()) })
+
+	// The rollout must be checked first, because every later step depends on it. emptyUnreadySources must come next,
+	// because it sets serving and gives. The other three never set gives or takes to true, so their order is free.
 	if f.rollout != nil && !slices.ContainsFunc(f.nodes, func(n *node) bool { return n.serving && n.GetGroup() == f.rollout.GetTo() }) {
 		f.rollout = nil
 	}
@@ -122,19 +125,19 @@ func (f *fleet) abortDespitePause() {
 
 	f.paused = false
 	for _, n := range f.nodes {
-		n.gives = n.gives && f.leaves(n.GetGroup())
+		n.gives = n.gives && f.isSource(n.GetGroup())
 	}
 }
 
-// leaves reports whether a rollout moves the clients of a group away.
-func (f *fleet) leaves(group string) bool {
+// isSource reports whether a rollout that is not paused moves the clients of a group away.
+func (f *fleet) isSource(group string) bool {
 	return f.rollout != nil && !f.rollout.GetPaused() && group == f.rollout.GetFrom()
 }
 
 // emptyUnreadySources lets a rollout also move the clients of edges that have lost their routers.
 func (f *fleet) emptyUnreadySources() {
 	for _, n := range f.nodes {
-		if f.leaves(n.GetGroup()) && n.GetState() == fleetv1.EdgeState_EDGE_STATE_STARTING && n.count > 0 {
+		if f.isSource(n.GetGroup()) && n.GetState() == fleetv1.EdgeState_EDGE_STATE_STARTING && n.count > 0 {
 			n.serving, n.gives = true, true
 		}
 	}
@@ -145,7 +148,7 @@ func (f *fleet) emptyUnreadySources() {
 func (f *fleet) avoidPartlyServing() {
 	fewest := math.MaxInt
 	for _, n := range f.serving() {
-		if !f.leaves(n.GetGroup()) {
+		if !f.isSource(n.GetGroup()) {
 			fewest = min(fewest, len(n.GetUnreachableRouters()))
 		}
 	}
@@ -173,6 +176,7 @@ func (f *fleet) findPools() {
 			f.pools = append(f.pools, pools[f.poolOf(n)])
 		}
 	}
+
 	for _, n := range f.nodes {
 		p := pools[f.poolOf(n)]
 		if p == nil {
@@ -185,6 +189,7 @@ func (f *fleet) findPools() {
 			p.leaving += n.count
 		}
 	}
+
 	highest := 0
 	for _, p := range f.pools {
 		highest = max(highest, p.count)
@@ -194,6 +199,8 @@ func (f *fleet) findPools() {
 			p.idle()
 		}
 	}
+
+	// The rollout comes first, because followRestart skips its pool.
 	if f.rollout != nil {
 		pools[f.rollout.GetTo()].followRollout(f.rollout, choice.Held(f.overrides))
 	}
@@ -275,7 +282,7 @@ func (p *pool) followRestart() {
 
 // draining reports whether a draining edge still has connections, unless a rollout empties its group anyway.
 func (f *fleet) draining() bool {
-	return slices.ContainsFunc(f.nodes, func(n *node) bool { return n.drains() && !f.leaves(n.GetGroup()) })
+	return slices.ContainsFunc(f.nodes, func(n *node) bool { return n.drains() && !f.isSource(n.GetGroup()) })
 }
 
 // urgent reports whether a rollout has moves that must not wait. In an abort, clients are in a rejected group. In a
@@ -291,7 +298,7 @@ func (f *fleet) emptying() bool {
 	})
 }
 
-// serving returns the edges that accept connections.
+// serving returns the ready edges, and the unready ones that a rollout empties; see [fleet.emptyUnreadySources].
 func (f *fleet) serving() []*node {
 	return slices.DeleteFunc(slices.Clone(f.nodes), func(n *node) bool { return !n.serving })
 }

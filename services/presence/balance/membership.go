@@ -85,7 +85,7 @@ func (p *Planner) returned(f *fleet) (moved, back int) {
 // anyStays reports whether a map has a group that no rollout empties.
 func anyStays[T any](f *fleet, byGroup map[string]T) bool {
 	for group := range byGroup {
-		if !f.leaves(group) {
+		if !f.isSource(group) {
 			return true
 		}
 	}

@@ -77,7 +77,7 @@ const (
 	LeftReplaced                    // joined again on the same socket
 	LeftCrashed                     // a push failed in the handler
 	LeftStopped                     // the handler ended it
-	LeftKicked                      // a backend ended it
+	LeftKicked                      // a backend ended it, or the token of its socket ended
 	LeftExpired                     // its token or the decision of its handler expired
 	LeftLost                        // no router could serve the topic
 )

@@ -190,8 +190,9 @@ type (
 		Messages int
 		Err      error
 	}
-	// Banned reports that a [Kick] has matched a channel, or the socket if Channel is nil. If Live is
-	// set, the deliveries of the channel may be ended before the earlier effects are executed.
+	// Banned reports that a [Kick] or [Suspend] has matched a channel, or the socket if Channel is nil. A socket is also
+	// banned when its token ends. If Live is set, the deliveries of the channel may be ended before the earlier effects
+	// are executed.
 	Banned struct {
 		Channel *Channel
 		Live    bool

@@ -21,11 +21,16 @@ import (
 //	kick     a backend closes the channel       phx_close              emptied  LeftKicked
 //	crash    an invalid push, a failed handler  phx_error              refused  LeftCrashed
 //	expire   a token, decision or rule ends     phx_error              refused  LeftExpired
-//	end      a Supabase token lacks the right   system, phx_close      refused  LeftExpired
+//	token.go a Supabase token lacks the right   system, phx_close      refused  LeftExpired
 //	lose     broadcasts may be missing          phx_error              handled  LeftLost
 //	Closed   the socket has closed              nothing                handled  LeftClosed
 //	ban      a backend, or the socket's token   close frame with 1001  dropped  LeftKicked
 //	Suspend  the edge may have missed a kick    nothing                dropped  LeftClosed
+//
+// The methods build on each other. detach stops the deliveries, and is all that lose and Closed need. end calls
+// detach, and also stops the handling of messages. leave and close call end with a phx_close, and so does
+// [renewal.replaceInChannel] in token.go. fail calls end and sends a phx_error. kick uses close; crash and expire
+// use fail.
 //
 // Clients join again after phx_error, but not after phx_close. The queue can have these fates:
 //
@@ -172,7 +177,8 @@ func (c *Channel) fail(s *step, why LeaveReason, code ResultCode, err error, rea
 	}
 
 	s.do(code)
-	// A channel that was detached on an open socket has had its phx_error already.
+	// A channel that was detached on an open socket has had its phx_error already. If the client is gone,
+	// sendResult drops the frame and only reports err.
 	if live || s.gone() {
 		s.sendResult(c.errorFrame(reason), err)
 		c.reconnect(s, why)
@@ -275,6 +281,7 @@ func (k Kick) apply(s *step) {
 		case j != nil:
 			j.kick(s, k)
 		case k.matches(s, c):
+			// Kicked is only a result code. Banned lets the session stop the deliveries at once.
 			s.do(Kicked)
 			s.do(Banned{Channel: c, Live: c.phase.receives()})
 			c.kick(s, k.Reason)

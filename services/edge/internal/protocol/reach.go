@@ -52,4 +52,5 @@ func routine(e Input) bool {
 	return false
 }
 
+// changeReach tells the caller that [Client.Reach] may have changed, so that it lists the client again for kicks.
 func (s *step) changeReach() { s.fx.Relist = true }

@@ -22,7 +22,7 @@ const (
 	crashed                            // push that is invalid, or whose handler failed: the channel was closed
 	channelLost                        // phx_error because the mesh lost its topic, or broadcasts of it
 	stopped                            // channel ended by its handler
-	Kicked                             // channel or socket ended by a backend
+	Kicked                             // channel or socket ended by a backend, or socket whose token has ended
 	refreshed                          // token replaced by a newer one
 	notRefreshed                       // token that did not replace the earlier one
 	expired                            // channel ended because its token did, or because the new one does not allow it

@@ -29,9 +29,9 @@ const (
 // The excess of a connection counts the messages that its handler must queue although it has paused, or although
 // the connection has ended. These limits for it apply after decompression.
 const (
-	messageUnit = 256                     // bytes; each message counts as its size, rounded up
-	moveExcess  = (1 << 20) / messageUnit // above it, the pause applies to a moving client
-	maxExcess   = (2 << 20) / messageUnit // above it, messages are dropped
+	messageUnit = 256                     // bytes; each message counts as one unit more than its size, rounded down
+	moveExcess  = (1 << 20) / messageUnit // once it is reached, the pause applies to a moving client
+	maxExcess   = (2 << 20) / messageUnit // once it is reached, messages are dropped
 )
 
 func intakeAfter(why phx.Ending) Intake {
@@ -134,8 +134,9 @@ func (c *Duplex) take(s *DuplexSettings, size int) bool {
 	countsAsExcess := c.paused || c.intake == Remainder
 	switch {
 	case refused:
-	// An open connection loses only this message, because its client learns of the failure and can go on.
 	case full && c.intake != Paced:
+		// A connection that is ending loses all further messages. An open one loses them only until Resume, because
+		// its client learns of the failure and can go on.
 		c.advance(Refused)
 		c.driver.Nudge()
 	case !full && countsAsExcess:

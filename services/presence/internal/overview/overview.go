@@ -90,7 +90,7 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	o.Edges = sorted(r.edges)
 	o.Routers = sorted(r.routers)
 
-	// The headline must judge the same rejections as the problems, so it precedes the rates of this sample.
+	// This must judge the same rejections as the problems, so it precedes rates.step, which adds those of this sample.
 	failure := failureBehindTrouble(s, o, r.rates.rejections)
 
 	// The timeline must have this sample before the overview quotes its latest values and events.

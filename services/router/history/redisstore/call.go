@@ -58,12 +58,12 @@ type corrections struct {
 
 // attempt describes how the call was sent last.
 type attempt struct {
-	conn       *conn
-	sent       moment
-	short      bool      // short.lua was sent instead of append.lua
-	plan       plan      // the result that short.lua is to store
-	lost       bool      // the call is to end the history: it is lost, or announces is set
-	lostBefore time.Time // a history that has begun after this time lacks nothing, and may continue
+	conn        *conn
+	sent        moment
+	short       bool      // short.lua was sent instead of append.lua
+	plan        plan      // the result that short.lua is to store
+	endsHistory bool      // the call is to end the history: it is lost, or announces is set
+	lostBefore  time.Time // a history that has begun after this time lacks nothing, and may continue
 }
 
 // result is the outcome of the latest attempt.

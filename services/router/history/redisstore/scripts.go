@@ -148,9 +148,10 @@ func (s *Store) header(p packed, c *scriptCall) packed {
 	// The script ends a history that is older than the loss. So 0 ends any history, and -1 stands for no loss.
 	lossAge := int64(-1)
 	switch {
-	case c.lost && c.lostBefore.IsZero():
+	case c.endsHistory && c.lostBefore.IsZero():
 		lossAge = 0
-	case c.lost: // the call takes time, so the script finds the loss younger than it is, and spares fewer histories
+	case c.endsHistory:
+		// The call takes time, so the script finds the loss younger than it is, and spares fewer histories.
 		lossAge = time.Since(c.lostBefore).Milliseconds()
 	}
 

@@ -22,8 +22,8 @@ const (
 	quickAttempts = 5
 	// retryPause comes before further attempts, and before each one while a slot of a cluster moves.
 	retryPause = 20 * time.Millisecond
-	// retryTime is the time after which a call has no further attempts. The client needs up to a second to learn
-	// where a slot has moved.
+	// retryTime is the time after which a call that has had its quickAttempts is not retried. The client needs up to a
+	// second to learn where a slot has moved.
 	retryTime = 1500 * time.Millisecond
 	// replicaTime is the time in which replicas must confirm a batch.
 	replicaTime = callTimeout / 2
@@ -116,16 +116,18 @@ func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 	now := moment{generation: s.Generation(), era: s.options.Writers.Era(), micros: s.now().UnixMicro()}
 	short := map[shortGroup]int{} // the index of the invocation that takes further calls
 	for i, c := range calls {
-		c.attempt = attempt{conn: conn, sent: now, lost: c.announces}
+		c.attempt = attempt{conn: conn, sent: now, endsHistory: c.announces}
 		c.attempts++
 		if !c.isProbe && c.script != &verifyScript {
-			c.lostBefore, c.lost = s.ledger.IsLost(c.topic)
+			c.lostBefore, c.endsHistory = s.ledger.IsLost(c.topic)
 		}
 
 		switch {
-		case c.lost && c.script == &readScript: // reads overlap, so they cannot write a mark
+		case c.endsHistory && c.script == &readScript:
+			// Ending a history writes a mark, which reads cannot do because they overlap. On this error, [Store.read]
+			// ends the history with an empty append, and reads again.
 			c.err = errLost
-		case c.onlyIfLost && !c.lost:
+		case c.onlyIfLost && !c.endsHistory:
 			c.skipped = true
 		case s.canUseShort(c):
 			group := shortGroup{conn.unitOf(c), c.limits.TTL}
@@ -148,7 +150,7 @@ func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 	// stores no mark, because no client relies on its message.
 	for i := range invocations {
 		c := invocations[i].calls[0]
-		changesHistory := len(c.publishes) > 0 || c.lost || c.script == &clearScript
+		changesHistory := len(c.publishes) > 0 || c.endsHistory || c.script == &clearScript
 		if changesHistory && !c.isProbe {
 			invocations[i].ticket = s.ledger.Write(conn.unitOf(c))
 		} else {
@@ -228,8 +230,8 @@ func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirme
 
 	unreadable := code == "FORMAT" || code == "WRONGTYPE"
 	for _, c := range inv.calls {
-		c.err = cmp.Or(err, c.err, unconfirmed)
-		asGoodAsEnded := c.lost && unreadable // no client can resume from such a history either
+		c.err = cmp.Or(err, c.err, unconfirmed)      // parse has set c.err if short.lua has declined this call
+		asGoodAsEnded := c.endsHistory && unreadable // no client can resume from such a history either
 		succeeded := c.err == nil || asGoodAsEnded
 		if isWrite && succeeded {
 			s.ledger.Acknowledge(inv.ticket, c.topic, c.lostBefore, now)
@@ -249,7 +251,7 @@ func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirme
 // and it explains any error. Only reads and calls that had no effect are retried, because an append with an uncertain
 // outcome could add its messages twice.
 func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
-	if c.withSource {
+	if c.withSource { // the source is no longer on its way, so shareScriptLoad may elect another read
 		s.loadingScript.Delete(s.layout.Load().primaryOf(c.slot))
 	}
 	if c.err == nil || errors.Is(c.err, errLost) || errors.As(c.err, new(refusedError)) {
@@ -270,8 +272,8 @@ func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
 		} else {
 			c.withSource = true
 		}
-	case c.code == "EXPIRED": // the clock of the server has jumped, or it is another server
-	case c.code == "MARK": // the ledger has noted any loss, or an earlier call of the pipeline has failed
+	case c.code == "EXPIRED": // retry unchanged: the clock of the server has jumped, or it is another server
+	case c.code == "MARK": // retry unchanged: the ledger has noted any loss, or an earlier call of the pipeline failed
 	case c.code == "ELSEWHERE": // the history is under the other of its two possible keys
 		c.knownHead = knownHead{hasClusterName: !c.hasClusterName}
 	case cluster && c.code == "MOVED":

@@ -46,7 +46,7 @@ type shortGroup struct {
 // head without looking at the server, and would have nothing to decide but which messages to remove.
 func (s *Store) canUseShort(c *scriptCall) bool {
 	t := c.tail
-	if t == nil || c.declined || c.lost || c.limits.Size == 0 || len(c.publishes) == 0 {
+	if t == nil || c.declined || c.endsHistory || c.limits.Size == 0 || len(c.publishes) == 0 {
 		return false
 	}
 

@@ -19,10 +19,10 @@ const cutMemory = time.Minute
 
 // Cuts divides messages exactly between two routers that have the same subscription.
 //
-// A cut is a mark that every router puts on all its links at one moment. The old subscription takes
-// what a router has delivered before its mark, and the new one takes the rest, so neither has to
-// remember messages. A router sets its mark as soon as it receives that of another router, as in a
-// Chandy-Lamport snapshot. The mark therefore reaches the next owner of a topic before the release
+// A cut is a marker that every router puts on all its links at one moment. The old subscription takes
+// what a router has delivered before its marker, and the new one takes the rest, so neither has to
+// remember messages. A router sends its marker as soon as it receives that of another router, as in a
+// Chandy-Lamport snapshot. The marker therefore reaches the next owner of a topic before the release
 // of the topic, and no later message of a topic can be before the cut when an earlier one is after it.
 type Cuts struct {
 	// Lock calls a function while the exchange delivers nothing. The methods of a gate need it.
@@ -33,22 +33,25 @@ type Cuts struct {
 	peers   publish.Peers
 
 	open          map[uint64]*cut // the unfinished cuts, for which a gate of this router waits
-	recent, older map[uint64]bool // cuts for which this router has set its mark
+	recent, older map[uint64]bool // cuts for which this router has sent its marker
 	rotated       time.Time       // when recent became older
 }
 
-// cut waits for the marks of other routers.
+// cut waits for the markers of other routers.
 type cut struct {
 	gate    *Gate
-	waiting map[string]bool // the routers whose marks have not arrived
-	closed  chan struct{}   // is closed with the last mark if the sink ends at this cut; nil if it begins there
+	waiting map[string]bool // the routers whose markers have not arrived
+	closed  chan struct{}   // is closed with the last marker if the sink ends at this cut; nil if it begins there
 }
+
+// opens reports whether the gate opens at this cut. Otherwise it closes there.
+func (c *cut) opens() bool { return c.closed == nil }
 
 func newCuts(m *ownership.Members, o *ownership.Owners, p publish.Peers) *Cuts {
 	return &Cuts{members: m, owners: o, peers: p, open: map[uint64]*cut{}, recent: map[uint64]bool{}}
 }
 
-// Mark handles the mark of a router, which precedes its further deliveries.
+// Mark handles the marker of a router, which precedes its further deliveries.
 func (cs *Cuts) Mark(from string, id uint64) {
 	if !cs.recent[id] && !cs.older[id] {
 		cs.remember(id)
@@ -80,17 +83,17 @@ func (cs *Cuts) pass(id uint64, from string) {
 	}
 
 	delete(c.waiting, from)
-	if c.closed == nil {
-		delete(c.gate.early, from)
+	if c.opens() {
+		delete(c.gate.beforeOpen, from)
 	} else {
-		delete(c.gate.until, from)
+		delete(c.gate.beforeClose, from)
 	}
 
 	if len(c.waiting) > 0 {
 		return
 	}
 	delete(cs.open, id)
-	if c.closed != nil {
+	if !c.opens() {
 		c.gate.Shut = true
 		close(c.closed)
 	}
@@ -111,7 +114,7 @@ func (cs *Cuts) routers() []string {
 }
 
 // leaving returns the connected routers that have released their topics. They still flood the publishes of peers that
-// have not heard of their stop, so a cut needs their marks too.
+// have not heard of their stop, so a cut needs their markers too.
 //
 // Both ends of a cut need not agree on them, because a leaving router accepts no new link once it has nothing to flood.
 func (cs *Cuts) leaving(routers []string) (ids []string) {
@@ -128,37 +131,40 @@ func (cs *Cuts) connected(id string) bool {
 	return cs.peers[id].Link != nil && cs.peers[id].Edges != nil
 }
 
-// Gate selects the routers whose messages a sink receives. The zero value admits all. Its methods
+// Gate selects the routers whose messages a sink receives. The zero value admits all. Its exported methods
 // need a subscription of the sink, and must be called without a lock of the exchange.
 type Gate struct {
 	// Shut admits nothing. Set it before subscribing, if the sink is to begin at a cut.
 	Shut bool
 
-	cuts  *Cuts
-	sink  Sink
-	early map[string]bool // routers that are still before the cut at which the sink begins
-	until map[string]bool // routers that are still before the cut at which it ends; nil without one
+	cuts        *Cuts
+	sink        Sink
+	beforeOpen  map[string]bool // routers that are still before the cut at which the sink begins
+	beforeClose map[string]bool // routers that are still before the cut at which it ends; nil without one
 }
 
 func (g *Gate) admits(from string) bool {
-	begun := !g.Shut && !g.early[from]
-	ended := g.until != nil && !g.until[from]
+	begun := !g.Shut && !g.beforeOpen[from]
+	ended := g.beforeClose != nil && !g.beforeClose[from]
 	return begun && !ended
 }
 
-// OpenAt opens the gate at a cut, instead of any earlier one. It returns the routers whose marks it
+// OpenAt opens the gate at a cut, instead of any earlier one. It returns the routers whose markers it
 // waits for, with the leaving ones apart. Other routers connect later, so their messages are after the cut.
 func (g *Gate) OpenAt(id uint64) (routers, leaving []string) {
 	cs := g.cuts
 	cs.Lock(func() {
 		g.forget()
-		g.sink.Discard() // a router may have connected since an earlier cut, which never began
+
+		// An earlier cut that never began still admitted the routers that connected after its OpenAt. Their messages
+		// are before this cut, so they belong to the old subscription.
+		g.sink.Discard()
 
 		routers = cs.routers()
 		leaving = cs.leaving(routers)
 
 		all := slices.Concat(routers, leaving)
-		g.Shut, g.early = false, setOf(all)
+		g.Shut, g.beforeOpen = false, setOf(all)
 		cs.open[id] = &cut{gate: g, waiting: setOf(all)}
 	})
 	return routers, leaving
@@ -181,15 +187,16 @@ func (g *Gate) CloseAt(id uint64, routers, leaving []string) (closed <-chan stru
 	return closed, err
 }
 
-// close ends the gate at the marks of these routers.
+// close ends the gate at the markers of these routers.
 func (g *Gate) close(id uint64, routers []string) (closed <-chan struct{}) {
 	cs := g.cuts
-	g.until = setOf(routers)
+	g.beforeClose = setOf(routers)
 
-	// The other gate may not know a leaving router. Without a mark, a duplicate is better than a loss.
+	// The other gate may not know a leaving router, which is then missing from routers. This gate admits its messages
+	// until it shuts, because a duplicate is better than a loss, but does not wait for its marker.
 	for router, state := range cs.members.Others() {
 		if state == meshv1.State_STATE_LEAVING {
-			g.until[router] = true
+			g.beforeClose[router] = true
 		}
 	}
 

@@ -10,7 +10,7 @@ import (
 // The streams of a leaving router end without interrupting any subscription. But gossip can report its stop while these
 // streams are broken, or have just come back. So the router has to prove that all messages which it has ordered are
 // here. It does that by passing on a cut that only it was sent: the cut reaches it on the link that has carried the
-// filters, and its mark returns behind its deliveries.
+// filters, and its marker returns behind its deliveries.
 
 // stage is how far this router has followed the life of another one.
 type stage int
@@ -77,7 +77,7 @@ func (bs *Backends) requestProof(id string) {
 	bs.peers.Send(id, &meshv1.PeerRequest{Cuts: []uint64{cut}})
 }
 
-// Mark handles the mark of a peer, see [Cuts.Mark].
+// Mark handles the marker of a peer, see [Cuts.Mark].
 func (bs *Backends) Mark(from string, cut uint64) {
 	if awaited, owes := bs.unproved[from]; owes && awaited == cut {
 		delete(bs.unproved, from)

@@ -50,7 +50,7 @@ func (h *heads) extend(group int, s scope) {
 	}
 }
 
-// scopeOf returns the smallest scope that has a topic.
+// scopeOf returns the smallest scope that has a topic even if it is not postponed.
 func (h *heads) scopeOf(topic string) scope {
 	if h.config.Owners.Before.Owner(topic) != h.config.Owners.Self {
 		return movedTopics
