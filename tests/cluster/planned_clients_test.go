@@ -129,13 +129,14 @@ func (p *population) add(personalTopics int) {
 	p.running.Go(r.run)
 }
 
-// resident is one client. Only its goroutine uses it, apart from conn.
+// resident is one client. Only its goroutine uses it, apart from conn and returnsAt.
 type resident struct {
 	*population
 
 	number    int
 	conn      atomic.Pointer[wsclient.Conn]
-	places    map[string]*place // by topic
+	returnsAt atomic.Pointer[time.Time] // when it connects again after the crash of its edge; otherwise nil
+	places    map[string]*place         // by topic
 	refs      int
 	renewals  int
 	renewedAt time.Time
@@ -163,7 +164,19 @@ func (r *resident) run() {
 			r.serve(conn)
 		}
 		r.notice(sawDisconnect)
+
+		if at := r.returnsAt.Swap(nil); at != nil {
+			wait.Sleep(r.ctx, time.Until(*at))
+		}
 	}
+}
+
+// loseEdge lets the client notice the crash of its edge after some time. The goroutines of that edge run on, so the
+// client ignores their frames, and does not return earlier if they close its connection.
+func (r *resident) loseEdge(after time.Duration) {
+	conn := r.conn.Load()
+	r.returnsAt.Store(new(time.Now().Add(after)))
+	time.AfterFunc(after, func() { conn.Close() })
 }
 
 func (r *resident) token(life time.Duration) string {
@@ -185,7 +198,9 @@ func (r *resident) serve(conn *wsclient.Conn) {
 		_ = conn.Text(r.joinText(topic, p))
 	}
 	for _, frame, err := conn.Read(); err == nil; _, frame, err = conn.Read() {
-		r.handle(conn, frame)
+		if r.returnsAt.Load() == nil {
+			r.handle(conn, frame)
+		}
 	}
 	for _, p := range r.places {
 		r.setJoined(p, false)

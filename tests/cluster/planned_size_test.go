@@ -459,13 +459,14 @@ func (l *testbed) drainEdge() {
 }
 
 func (l *testbed) crashEdge() {
-	l.killEdge(l.successor())
+	const deadWork = 20 * time.Second // in which the dead edge gives up its routers, and fails all its channels
+	old, clients := l.successor(), l.plan.clients/l.plan.edges
 	for client := 0; client < l.plan.clients; client += l.plan.edges {
-		conn := l.people.members[client].conn.Load()
-		time.AfterFunc(l.people.turn(l.plan.clients/l.plan.edges), func() { conn.Close() })
+		l.people.members[client].loseEdge(deadWork + l.people.turn(clients))
 	}
-	l.pause(l.people.timeToServe(costOfAMove * l.plan.clients / l.plan.edges))
-	l.pause(settleTime)
+
+	l.killEdge(old)
+	l.pause(deadWork + l.people.timeToServe(costOfAMove*clients) + time.Second)
 }
 
 func (l *testbed) crashRouter() {
