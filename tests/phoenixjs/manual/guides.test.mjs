@@ -129,6 +129,25 @@ for (const [version, phoenix] of Object.entries(versions)) {
   });
 }
 
+test("SkeinClient connects with a token from the backend", async (t) => {
+  const seen = [];
+  const fetch = t.mock.method(globalThis, "fetch", async () => Response.json({ token: sign({ sub: "ada" }) }));
+  function Local(_, options) {
+    return new SkeinClient(fleet.edges[0].socket, { ...options, transport: WebSocket });
+  }
+  const scope = { SkeinClient: Local, console: { log: (payload) => seen.push(payload) } };
+  const { client } = run("docs/tokens.md", "new SkeinClient(", scope, "client");
+  t.after(() => client.close());
+
+  await eventually("the connection", () => client.state === "open");
+  assert.equal(fetch.mock.calls[0].arguments[0], "/token");
+  fetch.mock.restore();
+  await eventually("a message", async () => {
+    await publish(1);
+    return seen.length > 0;
+  });
+});
+
 test("both clients show who is online", async (t) => {
   const [adaSees, bobSees] = [{ textContent: "" }, { textContent: "" }];
   const shown = ({ textContent }) => textContent.split(", ");
