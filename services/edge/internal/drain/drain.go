@@ -249,9 +249,7 @@ const forever = time.Hour
 func (d *Drain) Run(ctx context.Context) error {
 	defer d.unregister()
 
-	next := time.NewTimer(0)
-	defer next.Stop()
-
+	next := time.After(0)
 	stop := ctx.Done()
 	for {
 		select {
@@ -265,7 +263,7 @@ func (d *Drain) Run(ctx context.Context) error {
 				d.emptied = time.Time{} // the time of an earlier drain does not count
 			}
 		case <-d.wake:
-		case <-next.C:
+		case <-next:
 		}
 
 		wait := d.step(time.Now())
@@ -273,7 +271,7 @@ func (d *Drain) Run(ctx context.Context) error {
 		if stop == nil && d.empty { // stop is nil once ctx has ended.
 			return nil
 		}
-		next.Reset(wait)
+		next = time.After(wait) // a Reset would visit the timers of all sockets (decision 0065)
 	}
 }
 

@@ -189,8 +189,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()
-	due := time.NewTimer(0)
-	defer due.Stop()
+	due := time.After(0)
 
 	t.reconcile(runCtx)
 	for {
@@ -202,7 +201,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 			t.reconcile(runCtx)
 			t.reportCounted()
 		case <-t.wake:
-		case <-due.C:
+		case <-due:
 		}
 
 		// Without an instance, a new channel gets the list of this edge at once. That must not happen because the
@@ -213,7 +212,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 
 		next := t.show()
 		if !next.IsZero() {
-			due.Reset(time.Until(next))
+			due = time.After(time.Until(next)) // a Reset would visit the timers of all sockets (decision 0065)
 		}
 	}
 }

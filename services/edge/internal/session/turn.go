@@ -110,11 +110,10 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 	wakesEarlier := !at.IsZero() && (t.wakeAt.IsZero() || at.Before(t.wakeAt))
 	if wakesEarlier {
 		t.wakeAt = at
-		if t.timer == nil {
-			t.timer = time.AfterFunc(at.Sub(now), s.tick)
-		} else {
-			t.timer.Reset(at.Sub(now))
+		if t.timer != nil {
+			t.timer.Stop() // a Reset would visit the timers of all sockets (decision 0065)
 		}
+		t.timer = time.AfterFunc(at.Sub(now), s.tick)
 	}
 	fx.WakeAt = time.Time{}
 	return fx.Queue[before:]
