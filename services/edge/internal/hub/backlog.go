@@ -26,15 +26,12 @@ const maxVisits = 6_500_000
 // topic does not delay the other topics of its router or shard. While a topic has a backlog, all work for its
 // subscribers goes through it, which keeps the order. It is guarded by the mutex of the shard.
 type backlog struct {
-	passes   []*pass       // the first one is in progress, and stays until its done has returned
+	passes   []*pass       // those of the current batch come first, and stay until their done has returned
 	bytes    int           // memory of the passes
-	progress chan struct{} // is closed and replaced after each pass
+	progress chan struct{} // is closed and replaced after each batch
 }
 
 // pass visits the subscribers that a topic had when the pass was added, unless they have left since.
-//
-// It goes from the last member to the first. A leave only moves a member towards the front, so none is skipped. A
-// member that is met twice, or has joined later, waits for a pass with another number.
 type pass struct {
 	visit  func(Subscriber) // runs under the lock; nil to visit nobody
 	finish func()           // runs under the lock after the last visit; may be nil
@@ -43,7 +40,36 @@ type pass struct {
 
 	number uint32
 	visits int // the members when it was added
+}
+
+// batch has the passes that visit each member together, so that a burst reaches a socket in one write. Only the last
+// one can have a done.
+//
+// It goes from the last member to the first. A leave only moves a member towards the front, so none is skipped. A
+// member that is met twice, or has joined later, waits for a pass with another number.
+type batch struct {
+	passes []*pass
+	bytes  int // of their payloads
 	left   int // all members that it has yet to visit have a lower index
+}
+
+// maxBatch is the number of passes in a batch, whose first broadcast waits for the others.
+const maxBatch = 64
+
+// batchOf takes passes from the front of a list. It ends at the size after which the writers must catch up.
+func batchOf(passes []*pass) *batch {
+	b := &batch{}
+	for i, p := range passes {
+		b.passes = passes[:i+1]
+		b.bytes += p.bytes
+		b.left = max(b.left, p.visits)
+
+		full := len(b.passes) == maxBatch || b.bytes >= queue.ProgressStep
+		if full || p.done != nil {
+			break
+		}
+	}
+	return b
 }
 
 // fitsOneStep reports whether the caller may visit all subscribers itself.
@@ -66,7 +92,7 @@ func (h *Hub) each(sh *shard, t *topic, p pass) {
 
 func (h *Hub) enqueue(sh *shard, t *topic, p pass) {
 	if p.visit != nil {
-		p.number, p.visits, p.left = t.passes, len(t.members), len(t.members)
+		p.number, p.visits = t.passes, len(t.members)
 		t.passes++
 		h.counts.visits.Add(int64(p.visits))
 	}
@@ -91,16 +117,16 @@ func (h *Hub) beginBacklog(sh *shard, t *topic) {
 // workOff makes the passes of a backlog until it is empty.
 func (h *Hub) workOff(sh *shard, t *topic) {
 	unpaced := 0 // bytes
-	for p := h.nextPass(sh, t, nil); p != nil; p = h.nextPass(sh, t, p) {
+	for b := h.nextBatch(sh, t, nil); b != nil; b = h.nextBatch(sh, t, b.passes) {
 		for more := true; more; {
-			more = step(sh, t, p)
+			more = step(sh, t, b)
 			h.later.run()
 		}
-		if p.done != nil {
-			p.done()
+		if done := b.passes[len(b.passes)-1].done; done != nil {
+			done()
 		}
 
-		unpaced += p.bytes
+		unpaced += b.bytes
 		if unpaced >= queue.ProgressStep && h.AwaitWriters != nil {
 			unpaced = 0
 			h.AwaitWriters()
@@ -108,18 +134,18 @@ func (h *Hub) workOff(sh *shard, t *topic) {
 	}
 }
 
-// nextPass removes the completed pass, which may be nil, and returns the next one. Without one, it ends the backlog.
-func (h *Hub) nextPass(sh *shard, t *topic, completed *pass) *pass {
+// nextBatch removes the completed passes, and returns the next ones. Without any, it ends the backlog.
+func (h *Hub) nextBatch(sh *shard, t *topic, completed []*pass) *batch {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 
 	b := t.backlog
-	if completed != nil {
-		b.passes[0] = nil
-		b.passes = b.passes[1:]
-		b.bytes -= heldOverhead + completed.bytes
-		h.counts.visits.Add(-int64(completed.visits))
+	for _, p := range completed {
+		b.bytes -= heldOverhead + p.bytes
+		h.counts.visits.Add(-int64(p.visits))
 	}
+	clear(b.passes[:len(completed)])
+	b.passes = b.passes[len(completed):]
 	close(b.progress)
 
 	if len(b.passes) == 0 {
@@ -129,31 +155,40 @@ func (h *Hub) nextPass(sh *shard, t *topic, completed *pass) *pass {
 		return nil
 	}
 	b.progress = make(chan struct{})
-	return b.passes[0]
+	return batchOf(b.passes)
 }
 
-// step continues a pass, and reports whether members are left.
-func step(sh *shard, t *topic, p *pass) (more bool) {
+// step continues a batch, and reports whether members are left.
+func step(sh *shard, t *topic, b *batch) (more bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 
-	p.left = min(p.left, len(t.members))
-	for range min(p.left, stepSize) {
-		p.left--
-		p.offer(t.members[p.left])
+	b.left = min(b.left, len(t.members))
+	for range min(b.left, stepSize/len(b.passes)) {
+		b.left--
+		offer(t.members[b.left], b.passes)
+	}
+	if b.left > 0 {
+		return true
 	}
 
-	if p.left == 0 && p.finish != nil {
-		p.finish()
+	for _, p := range b.passes {
+		if p.finish != nil {
+			p.finish()
+		}
 	}
-	return p.left > 0
+	return false
 }
 
-// offer visits a member if this is the pass that it waits for.
-func (p *pass) offer(s Subscriber) {
-	if state := s.subscription(); state.nextPass == p.number {
-		state.nextPass++
-		p.visit(s)
+// offer lets those passes visit a member that it waits for.
+func offer(s Subscriber, passes []*pass) {
+	state := s.subscription()
+	for _, p := range passes {
+		isMember := state.index != 0 // a visit can remove it
+		if isMember && p.visit != nil && state.nextPass == p.number {
+			state.nextPass++
+			p.visit(s)
+		}
 	}
 }
 
@@ -170,14 +205,8 @@ func (h *Hub) Expedite(name string, s Subscriber) {
 	defer sh.mu.Unlock()
 
 	t := sh.topics[name]
-	if t == nil || t.backlog == nil {
-		return
-	}
-	for _, p := range t.backlog.passes {
-		isMember := s.subscription().index != 0 // a visit can remove it
-		if isMember && p.visit != nil {
-			p.offer(s)
-		}
+	if t != nil && t.backlog != nil {
+		offer(s, t.backlog.passes)
 	}
 }
 

@@ -177,6 +177,42 @@ func TestGapsOfALargeTopicWaitInItsBacklog(t *testing.T) {
 	}
 }
 
+// ranked notes the place of each of its deliveries among all that share the counter.
+type ranked struct {
+	listener
+
+	deliveries *int
+	ranks      []int
+}
+
+func (r *ranked) Deliver(*hub.Message) {
+	*r.deliveries++
+	r.ranks = append(r.ranks, *r.deliveries)
+}
+
+func TestBurstReachesEachSubscriberAtOnce(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const burst = 10
+		h, _, resume := stalled(t, 2*hub.StepSize)
+		var deliveries int
+		both := []*ranked{{deliveries: &deliveries}, {deliveries: &deliveries}}
+		for _, r := range both {
+			r.connection = 1
+			h.Join("t", r)
+		}
+
+		for range burst {
+			h.Deliver(broadcast())
+		}
+		resume()
+		for _, r := range both {
+			if len(r.ranks) != burst || r.ranks[burst-1]-r.ranks[0] != burst-1 {
+				t.Errorf("a subscriber got the deliveries %v, want %d in a row", r.ranks, burst)
+			}
+		}
+	})
+}
+
 func TestFailedLargeTopicConfirmsNoRejoin(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, _, resume := stalled(t, 2*hub.StepSize)
