@@ -99,7 +99,13 @@ func (f *faults) planned() {
 				f.forget(r)
 			}
 		}},
-		{"two routers restart", func() { f.restart(r); f.restart(other) }},
+		{"two routers restart", func() {
+			f.restart(r)
+			if len(f.routers) == 2 { // otherwise no router would be left to take the histories
+				f.converged(2)
+			}
+			f.restart(other)
+		}},
 		{"restart of an edge", func() { f.restartEdge(f.edges[len(f.edges)-1]) }},
 		{"reset connections between an edge and a router", func() { f.network.reset(e.host, r.host) }},
 	}
