@@ -12,7 +12,7 @@ import { eventually } from "../lib/wait.mjs";
 
 const block = (language) => blocks("docs/presence.md", language).find((code) => code.includes("typing"));
 const [rules, script] = [block("yaml"), block("js")];
-const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config: rules.replace("token.key", keyFile) });
+const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config: rules.replace("secret.key", keyFile) });
 before(() => fleet.start());
 after(() => fleet.stop());
 
