@@ -205,10 +205,16 @@ func (n *nesting) read(text []byte) (length int) {
 // stringEnd returns the index after the closing quote of a string that continues at i. That is beyond the text if the
 // string does not end.
 func stringEnd(text []byte, i int) int {
-	for ; i < len(text) && text[i] != '"'; i++ {
-		if text[i] == '\\' {
-			i++
+	for {
+		length := bytes.IndexByte(text[i:], '"')
+		if length < 0 {
+			return len(text) + 1
+		}
+
+		backslashes := length - len(bytes.TrimRight(text[i:i+length], `\`))
+		i += length + 1
+		if backslashes%2 == 0 { // otherwise the last one escapes the quote
+			return i
 		}
 	}
-	return i + 1
 }

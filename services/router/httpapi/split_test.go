@@ -12,7 +12,7 @@ import (
 func FuzzSplitMessages(f *testing.F) {
 	for _, seed := range []string{
 		``, `[]`, `[{"a":"],\"\\"}, [1,2], null]`, "{\n  \"a\": [\n    {}\n  ]\n}", `{"a":`, `{"a":"b`, `[1,`, `}`,
-		"\ufeff[{}]", "{}\r\n\r\n{}", "[\xff]", `[{]}`, `{}{}`, `{`,
+		"\ufeff[{}]", "{}\r\n\r\n{}", "[\xff]", `[{]}`, `{}{}`, `{`, `["\\\"", "\\\\", ""]`, `["a\`,
 	} {
 		f.Add([]byte(seed))
 	}
