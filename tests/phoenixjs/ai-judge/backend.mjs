@@ -85,14 +85,16 @@ export class Backend {
     const side = (other) => new Duplex({ read() {}, write: (data, _, done) => (other().push(data), done()) });
     const [near, far] = [side(() => far), side(() => near)];
     this.#sockets.add(near);
-    currentRequest.run({ write }, () => this.server.emit("connection", far));
+    const context = { write, isAnswered: false };
+    currentRequest.run(context, () => this.server.emit("connection", far));
 
     return new Promise((resolve, reject) => {
       const request = http.request({ method, path, headers, createConnection: () => near }, (response) => {
+        context.isAnswered = true;
         const { statusCode: status, headers } = response;
         response.toArray().then((parts) => resolve({ status, headers, body: Buffer.concat(parts) }), reject);
       });
-      currentRequest.run({ write }, () => request.on("error", reject).end(body));
+      currentRequest.run(context, () => request.on("error", reject).end(body));
     }).finally(() => this.#sockets.delete(near));
   }
 }

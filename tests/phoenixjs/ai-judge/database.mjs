@@ -105,8 +105,8 @@ export class Database {
     const losesOnlyTheResponse = text === "COMMIT" && this.world.random.chance(0.5);
     if (broken && !losesOnlyTheResponse) return caller.reject(broken);
 
-    // The first commit for a request is its write. Later ones belong to the answer that it has started.
-    const write = text === "COMMIT" && !session.request?.hasCommitted && session.request?.write;
+    // After its response, even a refused request starts the answers that are waiting. Their commits are not its write.
+    const write = text === "COMMIT" && !session.request?.isAnswered && session.request?.write;
     const before = write && (await this.rows());
 
     const sql = text
@@ -123,10 +123,7 @@ export class Database {
 
     session.inTransaction = false;
     if (session.publishes.length > 0) this.commits++;
-    if (write) {
-      session.request.hasCommitted = true;
-      this.world.checks.written(write, before, await this.rows());
-    }
+    if (write) this.world.checks.written(write, before, await this.rows());
     for (const [topic, event, payload] of session.publishes) this.world.edge.publish(topic, event, JSON.parse(payload));
     await this.#awaitBlocked();
   }
