@@ -26,6 +26,7 @@ async function openChat(...texts) {
   const chat = `chat-${++chats}`;
   for (const text of texts) await askElsewhere(chat, text);
   const device = await app.open("ada", `/?chat=${chat}`);
+  await device.page.locator('button:text("Ask"):enabled').waitFor(); // an empty chat looks the same before its load
   await device.shows("li.user", texts);
   return { chat, device, page: device.page };
 }
