@@ -11,6 +11,9 @@ import (
 // TestPlannedChangesLoseNoHistory restarts, adds and removes routers, restarts an edge and
 // resets connections, while clients reconnect. Every client receives every message once and
 // in order, and never has to reload.
+//
+// Seed 291 rarely fails. If a router stops while another one starts, the new one can be ready before the two have a
+// link. They then take each other for the sides of a partition, and the clients of the stopping one reload.
 func TestPlannedChangesLoseNoHistory(t *testing.T) {
 	underLoad(t, false, func(s *site) {
 		for range 4 {

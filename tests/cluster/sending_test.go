@@ -16,9 +16,13 @@ import (
 // TestSendingUnderFaults runs the episodes of [TestContinuityUnderFaults] while pages call send of
 // clients/js. One room has a handler. The histories are long enough to know every key.
 //
-// Two seeds often fail. In 7126, a backlog with four slow messages outlasts [repairTime]. In 7153, Redis loses a
-// history with its keys, so a retry is published again (docs/reference/delivery-exceptions.md). A subscriber without
-// cursors has begun after the original, and takes the repetition for a swapped message.
+// Some seeds often fail. In 7126, a backlog with four slow messages outlasts [repairTime]. The others meet exceptions
+// of docs/reference/delivery-exceptions.md, which the checker does not excuse:
+//
+//   - In 33 and 7153, Redis loses a history with its keys, so a retry is published again. A subscriber without cursors
+//     has begun after the original, and takes the repetition for a swapped message.
+//   - In 26, 27 and 423, a router has no history for the topic. So a retry is published again, or the messages of a
+//     router that returns from a partition follow later ones.
 func TestSendingUnderFaults(t *testing.T) {
 	p := startPrograms(t)
 	eachSeed(t, func(t *testing.T, seed uint64) {
