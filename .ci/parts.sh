@@ -227,7 +227,7 @@ part_fleet() {
   suite -parallel 3 ./tests/chaos -seed 1 &
   suite -p 1 -parallel 3 ./tests/{balancer,observability,compat}
   wait $!
-  suite -parallel 3 ./tests/internal/handlers
+  suite -parallel 6 ./tests/internal/handlers # they mostly wait for timeouts
 }
 
 part_manual() {
